@@ -57,6 +57,8 @@ class RebootRecord:
     expires_at: str = ""
     #: Whether a container may be killed that does not shut down in time.
     force: bool = False
+    #: Whether it follows the patch of a rollout or node maintenance, and is refused if the next boot cannot be checked.
+    after_patch: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

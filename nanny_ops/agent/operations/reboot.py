@@ -28,6 +28,7 @@ class Reboot(JobOperation[RebootRecord]):
             keep_quorum=record.keep_quorum,
             allow_quorum_loss=record.allow_quorum_loss,
             force=record.force,
+            after_patch=record.after_patch,
         )
 
     def result(self, order: Order, finding: Finding) -> RebootResult:

@@ -48,8 +48,9 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
     child = order_service.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
-    # The node counts the votes once more.
-    guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss} if step == "reboot" else {}
+    guard: dict[str, bool] = {}
+    if step == "reboot":  # the node counts the votes once more
+        guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss, "after_patch": True}
     return replace(child, parent_id=parent.id, request={**child.request, **guard})
 
 

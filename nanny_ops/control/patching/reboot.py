@@ -95,6 +95,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             error_message=order.reason,
             keep_quorum=spec.keep_quorum,
             allow_quorum_loss=spec.allow_quorum_loss,
+            after_patch=spec.after_patch,
             force=spec.force,
         )
 

@@ -26,12 +26,15 @@ class PatchSpec(PatchOptions):
     security_only: bool = False
     timeout_seconds: int = DEFAULT_TIMEOUT
     holds: list[Hold] = field(default_factory=list)
-    #: Packages that its rollout holds back, since their pending versions have broken a target.
+    #: Packages that it leaves, since their pending versions have broken a target; and those that it was to try anyway.
     held_back: list[Hold] = field(default_factory=list)
+    include_held: list[str] = field(default_factory=list)
     #: The id of the version that came with its agent, where only that may run; the control plane may not have it.
     node_script: str = ""
     #: The script that its request has named; empty if it runs the usual one, and in orders before 0.5.0.
     script_id: str = ""
+    #: As in ``PatchTerms``.
+    ignore_exclusion: bool = False
     #: The dry run that it follows.
     as_shown: str = ""
     dry_run_probes: bool = False
@@ -111,6 +114,8 @@ class PatchSummary:
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
+    #: The images and applications whose update has failed although the patch succeeded, as a sentence.
+    not_updated: str = ""
     history: list[ReplacedResult] = field(default_factory=list)
 
 
@@ -123,6 +128,8 @@ class RebootSpec:
     force: bool = False
     keep_quorum: bool = False
     allow_quorum_loss: bool = False
+    #: Whether it is the step of a rollout or node maintenance.
+    after_patch: bool = False
     #: The kernel that a host is expected to start; None if that is unknown.
     kernel: str | None = None
 

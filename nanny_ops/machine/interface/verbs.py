@@ -262,6 +262,8 @@ class RebootJob:
     #: Whether a container may be killed that has not shut down in time, and the check of the next boot is left out.
     force: bool = False
     guest: Literal["lxc", "qemu"] = "lxc"
+    #: Whether it follows a patch of ours, and is therefore refused if the next boot cannot be checked.
+    after_patch: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

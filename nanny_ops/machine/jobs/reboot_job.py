@@ -2,8 +2,8 @@
 
 The old marker is journaled and ``started`` is written before the shutdown. A host reboot kills this process; the next
 one finds both after the boot and only compares the markers. A guest is shut down only if it could start again;
-:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. A host or a VM is rebooted only
-if its next boot has what the running one uses, or with ``force``.
+:mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. Without ``force``, a host or a VM
+is not rebooted if its next boot lacks what the running one uses, nor after our own patch if that cannot be checked.
 """
 
 import logging
@@ -69,8 +69,6 @@ class RebootRun:
     #: Returns the API of this node, given ``run`` and ``environ``.
     connect: Callable[[Run, Mapping[str, str]], Api] = Pvesh
     check_next_boot: Callable[[], NextBoot] = NextBoot
-    #: What that check has remarked on a target that it has not refused.
-    remark: str = field(default="", init=False)
     #: The problem with the reboot of a host, if any.
     problem: str = field(default="", init=False)
 
@@ -118,12 +116,14 @@ class RebootRun:
         atomic_file.replace(self._started, boot.identity().encode())
 
     def _refusal_by_next_boot(self) -> JobResult | None:
-        """Return the result for a target whose next boot is not proven; None if it may be rebooted."""
+        """Return the result for a target that is refused for its next boot; None if it may be rebooted."""
         if self.job.force:
             return None
         found = self.check_next_boot()
-        if found.end is None:
-            self.remark = found.text
+        # A VM that hangs cannot be checked, and is just what an admin reboots.
+        if found.end is None or (found.end is StepEnd.NEXT_BOOT_UNREAD and not self.job.after_patch):
+            if found.text:
+                self.journal.note(next_boot_remark=found.text)
             return None
         target = os.uname().nodename if self.job.vmid is None else f"--guest {self.job.vmid}"
         reason = f"{found.text} To reboot it all the same, run 'nanny-ops reboot run {target} --force'."
@@ -154,7 +154,8 @@ class RebootRun:
                 reason = f"It did not reboot: its boot id is still {before}. {self.problem or HOST_INHIBITED}"
                 return JobResult(outcome=Outcome.NOT_REBOOTED.value, reason=reason, before=before, after=after)
             self.pace.sleep(POLL)
-        reason = f"It has rebooted: its boot id is {after} and was {before}."
+        remark = self.journal.facts.next_boot_remark
+        reason = f"It has rebooted: its boot id is {after} and was {before}. {remark}".strip()
         return JobResult(outcome=Outcome.OK.value, reason=reason, before=before, after=after)
 
     def _without_marker(self, guest: Guest | None, error: MachineError) -> JobResult:
@@ -220,7 +221,7 @@ class RebootRun:
         ).wait()
         self._hand_over(guest, ending)
         end = ending.end or ""
-        reason = f"{ending.reason} {self.remark}".strip()
+        reason = f"{ending.reason} {facts.next_boot_remark}".strip()
         return JobResult(outcome=ending.outcome.value, reason=reason, before=before, after=ending.after, end=end)
 
     def _require_ready(self, guest: Guest) -> Mapping[str, Any]:

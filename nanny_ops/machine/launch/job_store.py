@@ -210,6 +210,8 @@ def _written(job: Job) -> bytes:
             del snapshot["images"]
     if order.get("start") is False:
         del order["start"]
+    if order.get("after_patch") is False:
+        del order["after_patch"]
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]

@@ -247,6 +247,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: What identifies the boot before it; None until that is read.
     boot_marker: str | None = field(name="before", default=None)
     reboot_problem: str = field(name="problem", default="")
+    #: Why its next boot was not checked, if it was rebooted nonetheless.
+    next_boot_remark: str = ""
     #: Whether the guest was shut down and could not be started.
     left_stopped: bool = field(name="stopped", default=False)
     #: Read before it; None unless the guest is a virtual machine whose guest agent answered.
@@ -349,6 +351,7 @@ ONLY_REPORTED = frozenset(
         "leftovers",
         "lock_left",
         "logs_at_repair",
+        "next_boot_remark",
         "node",
         "overridden",
         "protection_remark",

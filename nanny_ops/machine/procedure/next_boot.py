@@ -21,6 +21,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 SECONDS = 120
 #: Characters of the problems that a reason keeps.
 MAX_TEXT = 1500
+NOT_CHECKED = "Its next boot was not checked."
 #: The values of ``ostype`` for Linux; those for Windows begin with w.
 _LINUX = ("l24", "l26")
 _DIRECT_KERNEL_BOOT = re.compile(r"(?:^|\s)--?kernel\s")
@@ -63,11 +64,11 @@ def of_vm(inside: VmExec) -> NextBoot:
 
 def unchecked(why: str) -> NextBoot:
     """Return the result for a VM that is out of the check's reach."""
-    return NextBoot(text=f"Its kernel and boot loader were not checked before. {why}")
+    return NextBoot(text=f"{NOT_CHECKED} {why}")
 
 
 def _unread(why: str) -> NextBoot:
-    return NextBoot(StepEnd.NEXT_BOOT_UNREAD, f"Its next boot could not be checked: {plain(why[:300])}")
+    return NextBoot(StepEnd.NEXT_BOOT_UNREAD, f"{NOT_CHECKED} {plain(why[:300])}")
 
 
 def _parse(stdout: bytes, stderr: bytes) -> NextBoot:
@@ -76,5 +77,5 @@ def _parse(stdout: bytes, stderr: bytes) -> NextBoot:
     if problems:
         return NextBoot(StepEnd.NEXT_BOOT_UNSAFE, plain(" ".join(problems))[:MAX_TEXT])
     if NEXT_BOOT_END not in lines:
-        return _unread(f"the check did not finish. {stderr.decode('utf-8', 'replace').strip()}".strip())
+        return _unread(f"The check did not finish. {stderr.decode('utf-8', 'replace').strip()}".strip())
     return NextBoot()

@@ -43,7 +43,7 @@ class StepEnd(StrEnum):
     CUT_SHORT = "cut_short"
     #: The next boot would lack a module, its initramfs or its entry in the boot loader, so the reboot was left out.
     NEXT_BOOT_UNSAFE = "next_boot_unsafe"
-    #: That could not be checked, as when the guest agent is silent, so the reboot was left out.
+    #: That could not be checked, as when the guest agent is silent, so the reboot after a patch was left out.
     NEXT_BOOT_UNREAD = "next_boot_unread"
     #: There was no update to install.
     NOTHING_TO_DO = "nothing_to_do"

@@ -21,10 +21,17 @@ def test_the_markers_are_reported(tmp_path: Path) -> None:
 
 def test_reboot_order_becomes_a_reboot_job(tmp_path: Path) -> None:
     bench = Bench(tmp_path)
-    bench.run({**REBOOT, "target": "qemu:101", "vmid": "101", "force": True, "timeout_seconds": 1})
+    bench.run({**REBOOT, "target": "qemu:101", "vmid": "101", "force": True, "timeout_seconds": 1, "after_patch": True})
     [job] = bench.machine.started
     expected = RebootJob(
-        job_id="op-1", vmid=101, guest="qemu", reason="new kernel", timeout_seconds=30, claim=job.claim, force=True
+        job_id="op-1",
+        vmid=101,
+        guest="qemu",
+        reason="new kernel",
+        timeout_seconds=30,
+        claim=job.claim,
+        force=True,
+        after_patch=True,
     )
     assert job == expected
 

@@ -144,6 +144,7 @@ def test_one_of_two_nodes_is_rebooted_on_request_but_not_with_ha(nodes: Nodes, m
         assert (ended.outcome, nodes.changes()) == ("ok", CHANGES)
         assert "none can be started" in " ".join(ended.nodes[0].notes)
         assert [job.order.request["allow_quorum_loss"] for job in nodes.jobs if job.kind == "reboot"] == [True]
+        assert [job.order.request["after_patch"] for job in nodes.jobs if job.kind == "reboot"] == [True]
 
 
 def test_a_plan_has_the_forecast(nodes: Nodes) -> None:

@@ -328,5 +328,6 @@ def test_whether_a_container_may_be_killed_travels_with_the_order(plane: Plane, 
     placed = plane.place(agent=NEW, vmid="101", force=force)
     assert reboot.KIND.to_response(placed).force is force
     assert plane.created()[-1]["force"] is force
+    assert plane.created()[-1]["after_patch"] is False
     earlier = replace(placed, request={"reason": "", "timeout_seconds": 300})  # of a release that did not ask
     assert reboot.KIND.to_response(earlier).force is False

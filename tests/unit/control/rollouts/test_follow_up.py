@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity.store import standing_failures
+from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
@@ -303,3 +304,4 @@ def test_a_reboot_into_a_kernel_without_its_module_is_left_out(sim: SimulatedFle
     key = play(sim, reboot="if-required")
     assert kinds(sim) == ["apply", "reboot"]
     assert codes(sim, key, "db")[0] == "next_boot"
+    assert reboot.KIND.to_record(sim.jobs[-1].order).after_patch

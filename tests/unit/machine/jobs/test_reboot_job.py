@@ -140,8 +140,14 @@ def test_a_host_that_only_answers_has_not_rebooted(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("job", [HOST, GUEST], ids=["host", "guest"])
-@pytest.mark.parametrize("end", [StepEnd.NEXT_BOOT_UNSAFE, StepEnd.NEXT_BOOT_UNREAD])
-def test_an_unproven_next_boot_is_rebooted_only_with_force(tmp_path: Path, job: RebootJob, end: StepEnd) -> None:
+@pytest.mark.parametrize(
+    ("end", "after_patch"),
+    [(StepEnd.NEXT_BOOT_UNSAFE, False), (StepEnd.NEXT_BOOT_UNSAFE, True), (StepEnd.NEXT_BOOT_UNREAD, True)],
+)
+def test_an_unproven_next_boot_is_rebooted_only_with_force(
+    tmp_path: Path, job: RebootJob, end: StepEnd, after_patch: bool
+) -> None:
+    job = replace(job, after_patch=after_patch)
     stage = Stage(tmp_path / "refused", job=job)
     stage.next_boot = NextBoot(end, "It lacks r8125.")
     result = stage.execute()
@@ -152,6 +158,16 @@ def test_an_unproven_next_boot_is_rebooted_only_with_force(tmp_path: Path, job: 
     forced.next_boot = stage.next_boot
     forced.execute()
     assert forced.begun
+
+
+@pytest.mark.parametrize("job", [HOST, GUEST], ids=["host", "guest"])
+def test_a_reboot_by_hand_goes_ahead_with_a_remark_if_the_check_cannot_run(tmp_path: Path, job: RebootJob) -> None:
+    stage = Stage(tmp_path, job=job)
+    stage.next_boot = NextBoot(StepEnd.NEXT_BOOT_UNREAD, "It is silent.")
+    for _ in range(2):  # the second time as by the supervisor after a host's boot
+        result = stage.execute()
+        assert result.outcome == "ok"
+        assert result.reason.endswith("It is silent.")
 
 
 def test_inhibited_host_reboot_fails_without_waiting(tmp_path: Path) -> None:
