@@ -243,7 +243,9 @@ class Workflow:
         has_changed = context.journal.begun(update.RECREATE) or updater_results.has_run(context)
         if run_result.outcome is not Outcome.NOTHING_TO_DO or not (has_changed or context.journal.facts.updater_runs):
             return run_result
-        if not any(package.version for package in self._notes(run_result).left):
+        if updater_results.with_packages(context, []):
+            run_result = replace(run_result, reason="Only updaters have changed packages.")
+        elif not any(package.version for package in self._notes(run_result).left):
             run_result = replace(run_result, reason="No package changes.")
         return replace(run_result, outcome=Outcome.OK) if has_changed else run_result
 

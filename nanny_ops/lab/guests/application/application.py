@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-#: What the next ``update`` meets. The first six begin to install; the others change nothing. Of those, ``no_script``,
-#: ``rate_limit``, ``wrong_system`` and ``disabled`` end with the exit code 0, as the real ones do.
+#: What the next ``update`` meets. The first six begin to install; the others change nothing. Of those, ``no_script``
+#: and ``rate_limit`` end with the exit code 0, as the real ones do.
 Release = Literal[
     "good",
     "breaks",

@@ -12,8 +12,8 @@ clear
 case $release in
     too_small) bad 'The container is under-provisioned: it needs 4 CPU/8192MB RAM' && exit 113 ;;
     disk_full) bad 'The storage is too low: 93% used' && exit 114 ;;
-    wrong_system) bad 'Debian 12 does not match the recommended debian 13' && exit ;;
-    disabled) bad 'The script is currently disabled' && exit ;;
+    wrong_system) bad 'Debian 12 does not match the recommended debian 13' && exit 203 ;;
+    disabled) bad 'The script is currently disabled' && exit 203 ;;
     rate_limit) bad 'GitHub answers 403: rate limit' && exit ;;
     question) read -r -p 'Move the data? [y/N] ' _answer ;;
 esac

@@ -1,6 +1,6 @@
 """Name the result of an updater, from the guest before and after it, and from its words.
 
-Its exit code proves no success: ``update`` ends with 0 after a failed download, a rate limit and most refusals.
+Its exit code proves no success: ``update`` ends with 0 after a failed download, a rate limit and some refusals.
 """
 
 from collections import Counter
@@ -19,8 +19,8 @@ from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult
 
 #: The exit codes with which ``update`` declines: too few cores or too little memory, too little space, and a skip.
 REFUSALS = (113, 114, 75)
-#: The causes for which an updater that ends by its own decision has not begun to install.
-_BEFORE_ANY_CHANGE = ("current", "refused", "rate_limit", "download_failed")
+#: The causes for which an updater that still ends with 0 has not begun to install.
+_BEFORE_ANY_CHANGE = ("current", "rate_limit", "download_failed")
 #: The results of an updater that has done all that it meant to.
 _COMPLETE = ("", "current", "same_version", "unchanged", "unproven")
 
@@ -65,7 +65,8 @@ def judge(evidence: Evidence) -> UpdaterRun:
     old_version, version = move or (evidence.old.version, evidence.new.version)
     reason = f"{damage} {cause.reason}".strip()[:1024]
     result = UpdaterResult(name=evidence.name, why=cause.why, reason=reason, has_run=True)
-    has_declined = evidence.ended.exit_code in (0, *REFUSALS) and cause.why in _BEFORE_ANY_CHANGE
+    # After some refusals ``update`` goes on into its installer, which fails in a guest with a code of its own.
+    has_declined = cause.why == "refused" or (evidence.ended.exit_code == 0 and cause.why in _BEFORE_ANY_CHANGE)
     is_idle = has_declined and not move and not packages and evidence.after is not None
     return UpdaterRun(
         result=replace(result, old_version=old_version, version=version),
@@ -111,7 +112,7 @@ def _failure(evidence: Evidence, *, has_moved: bool) -> Cause | None:
     if ended.exit_code != 0:
         why = "refused" if is_community and ended.exit_code in REFUSALS else "failed"
         otherwise = Cause(why, f"Its exit code is {ended.exit_code}. {transcript.last_words(ended.lines)}")
-        return transcript.cause_in(errors) or transcript.cause_in(ended.lines[-40:]) or otherwise
+        return transcript.cause_in(errors) or transcript.cause_in(transcript.before_its_end(ended.lines)) or otherwise
     if errors and (is_community or not has_moved):
         otherwise = Cause("refused" if is_community else "failed", transcript.last_words(ended.lines))
         return transcript.cause_in(errors) or otherwise

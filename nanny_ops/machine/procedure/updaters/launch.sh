@@ -30,6 +30,19 @@ END
     export APT_CONFIG="$own/apt.conf"
 }
 
+# If apt refuses the file of a package, "update" gives it to dpkg.
+bind_dpkg() {
+    dpkg=$(command -v dpkg) && [ -s "$own/held" ] || return 0
+    program dpkg 'case " $* " in *" -i "* | *" --install "*)
+    for word in "$@"; do
+        name=$(dpkg-deb --field -- "$word" Package 2>/dev/null) && grep -q -x -F -e "$name" "${0%/bin/*}/held" || continue
+        echo "nanny-ops: the package $name is held" >&2
+        exit 1
+    done
+esac
+exec '"$dpkg"' "$@"'
+}
+
 # apk has no holds but those in its own files, so an upgrade of everything is told what to ignore.
 bind_apk() {
     apk=$(command -v apk) && [ -s "$own/held" ] || return 0
@@ -52,7 +65,7 @@ launch() { # kind, file, apt's preferences, the names of the held packages
     rm -rf -- "$own" && mkdir -p "$own/bin" && printf '%s' "$4" >"$own/held" || exit
     trap 'rm -rf -- "$own"' EXIT
     trap 'exit 143' TERM
-    bind_apt "$3" && bind_apk && replace_terminal || exit
+    bind_apt "$3" && bind_dpkg && bind_apk && replace_terminal || exit
     use_proxy
     export PATH="$own/bin:$PATH" PHS_SILENT=1 TERM=xterm USER=root LOGNAME=root
     cd "$root/root" 2>/dev/null || cd /

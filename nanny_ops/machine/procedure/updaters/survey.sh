@@ -63,7 +63,7 @@ list_own() {
 list_packages() {
     if command -v dpkg-query >/dev/null; then
         # shellcheck disable=SC2016
-        dpkg-query -W -f 'package\t${Package}\t${Version}\t${db:Status-Status}\n' || exit
+        dpkg-query -W -f='package\t${Package}\t${Version}\t${db:Status-Status}\n' || exit
     elif [ -r "$root/lib/apk/db/installed" ]; then
         awk '/^P:/ { name = substr($0, 3) } /^V:/ { printf "package\t%s\t%s\tinstalled\n", name, substr($0, 3) }' "$root/lib/apk/db/installed"
     elif command -v rpm >/dev/null; then

@@ -10,6 +10,8 @@ from nanny_ops.protocol.updater import FOLDER
 
 #: Characters that are kept of a line, and of one that a reason quotes.
 MAX_LINE, MAX_QUOTE = 2000, 400
+#: Lines in which the cause of a failure is looked for, if no error is marked.
+LAST_LINES = 10
 _ESCAPE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[()][0-9A-B])")
 #: The frames of a spinner are Braille patterns.
 _SPINNER = re.compile(r"^\s*[\u2800-\u28ff]\s*")
@@ -39,7 +41,7 @@ class _Sign(NamedTuple):
 
 #: The first sign that any line shows is the cause.
 _SIGNS = (
-    _Sign("failed", r"^nanny-ops: the package \S+ is held", "Release that hold, or hold the application too."),
+    _Sign("failed", r"nanny-ops: the package \S+ is held", "Release that hold, or hold the application too."),
     _Sign(
         "question",
         r"^nanny-ops: a dialog|executing command read |/dev/tty: no such device|EOFError|[\[(]y(es)?/no?[\])]\W*$",
@@ -90,11 +92,31 @@ def errors(lines: Sequence[str]) -> list[str]:
 
 def cause_in(lines: Sequence[str]) -> Cause | None:
     """Return the known cause that the lines show."""
+    lines = _without_banner(lines)
     for sign in _SIGNS:
         pattern = re.compile(sign.words, re.IGNORECASE)
         if found := [line for line in lines if pattern.search(line)]:
-            return Cause(sign.why, f"{quote(found[-1])} {sign.remedy}")
+            return Cause(sign.why, f"{quote(found[0])} {sign.remedy}")
     return None
+
+
+def before_its_end(lines: Sequence[str]) -> list[str]:
+    """Return the lines that may tell why an updater has failed; a warning is of something that it has got over."""
+    marked = errors(lines)
+    if not marked:
+        return list(lines[-LAST_LINES:])
+    return [line for line in lines[lines.index(marked[0]) :] if "[WARN]" not in line]
+
+
+def _without_banner(lines: Sequence[str]) -> list[str]:
+    """Drop the two lines on a failed download of the banner, after which ``update`` goes on."""
+    kept: list[str] = []
+    for line in lines:
+        if "/headers/" not in line:
+            kept.append(line)
+        elif kept and kept[-1].startswith("curl: "):
+            kept.pop()
+    return kept
 
 
 def says_current(lines: Sequence[str]) -> bool:

@@ -10,6 +10,7 @@ from nanny_ops.protocol.patch_report import RemainingPackage, Suspect
 
 RAW = "https://raw.githubusercontent.com/community-scripts/ProxmoxVE"
 UPDATE = f"update\t\tcurl {RAW}/main/ct/wiki.sh\n"
+BANNER = f"curl: (22) error: 404\nFailed to download {RAW}/main/ct/headers/wiki\n"
 OLD, NEW = f"{UPDATE}version\t.wiki\t1.0\n", f"{UPDATE}version\t.wiki\t1.1\n"
 OWN = "own\t/etc/nanny-ops/update.d/wiki\t\ntold\t/etc/nanny-ops/update.d/wiki\twiki.version\t0\t1.0\t\n"
 
@@ -68,6 +69,9 @@ def test_only_files_that_look_like_a_version_leave_the_node() -> None:
         (OLD, NEW, " ✖️ GitHub: rate limit", 0, "rate_limit", False),
         (OLD, NEW, " ✖️ GitHub: rate limit", 22, "rate_limit", True),
         (f"{UPDATE}version\tWiki.js_version.txt\tv1.0\n", OLD, " ✔️ No update available", 0, "current", False),
+        (UPDATE, UPDATE, f"{BANNER} ✔️ Updated successfully", 0, "unproven", False),
+        (OLD, NEW, f"{BANNER} ✖️ while executing command npm install\n[WARN] Download failed", 1, "failed", True),
+        (OLD, NEW, " ✖️ while executing command uv sync\nerror: Failed to fetch", 2, "download_failed", True),
         (UPDATE, NEW, " ✔️ Done", 0, "", False),
         (UPDATE, UPDATE, " ✔️ Done", 0, "unproven", False),
         (OLD, f"{NEW}package\tnodejs\t24\tunpacked\n", " ✔️ Done", 0, "failed", True),

@@ -277,6 +277,15 @@ def test_apk_is_told_to_ignore_held_packages(night: Night) -> None:
     assert (night.root / "calls").read_text() == "-U upgrade --ignore vim\nadd jq\n"
 
 
+def test_dpkg_does_not_install_the_file_of_a_held_package(night: Night) -> None:
+    night.write("bin/dpkg-deb", '#!/bin/sh\ncase $3 in *.deb) echo "${3%.deb}" ;; *) exit 2 ;; esac\n')
+    night.write("bin/dpkg", '#!/bin/sh\necho "$*" >>calls\n')
+    night.own("wiki", "dpkg -i jq.deb && dpkg -i vim.deb")
+    night.job["argv"] = ["--exclude=vim"]
+    assert whys(night.run()[1]) == {"wiki": "failed"}
+    assert (night.root / "calls").read_text() == "-i jq.deb\n"
+
+
 def test_a_dry_run_lists_updaters_and_runs_none(night: Night) -> None:
     application = night.application("good")
     night.play.dry_run = True
