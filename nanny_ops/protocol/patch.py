@@ -40,12 +40,16 @@ class PatchTerms(PatchOptions):
     script_args: Annotated[str, MaxLen(4096)] = ""
     exclude: PackageNames = field(default_factory=list)
     only: PackageNames = field(default_factory=list)
+    #: Suspects of failed patches to install although a schedule holds them, by the names that the list of holds has.
+    include_held: PackageNames = field(default_factory=list)
     security_only: bool = False
     #: Install just the updates that close these CVEs; of a selection, only the exposed targets get an order.
     cves: Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(100)] = field(default_factory=list)
     timeout_seconds: Annotated[int, Ge(1), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     #: UTC in ISO 8601; empty means one day from now.
     expires_at: Annotated[str, MaxLen(64)] = ""
+    #: Patch a guest although an admin has excluded it. Of a selection, that is only done for those in ``vmids``.
+    ignore_exclusion: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

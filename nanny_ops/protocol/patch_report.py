@@ -11,7 +11,7 @@ from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
-from nanny_ops.protocol.updater import MAX_UPDATERS, Updater, UpdaterResult, VersionFile
+from nanny_ops.protocol.updater import MAX_UPDATERS, TROUBLE, Updater, UpdaterResult, VersionFile
 
 Word = Annotated[str, MaxLen(64)]
 Name = Annotated[str, MaxLen(255)]
@@ -79,6 +79,9 @@ class Caution:
     text: Sentence = ""
 
 
+#: The reasons to leave an image or an application that are failures, as opposed to rules or choices.
+_FAILED_IMAGE = frozenset({"no_room", "not_pulled", "failed", "not_reached", "not_kept", "damaged"})
+_FAILED_UPDATER = TROUBLE - {"no_snapshot", "unfit"}
 #: The reasons for which a limit of versions leaves a package.
 LEFT_BY_LIMIT = ("tested_gone", "untested", "newer_than_tested", "too_new")
 #: Why an order that restarts services has left one, in words.
@@ -361,6 +364,12 @@ class PatchReport:
         """Return what the change has cost the target, also if a rollback has brought it back."""
         changes = [*(self.watch.lost if self.watch else ()), *(self.service_changes or ())]
         return [change for change in changes if change.lost]
+
+    def failed_updates(self) -> list[str]:
+        """Return the images and applications whose update was tried and has failed; a patch succeeds nonetheless."""
+        images = [item.image for item in self.images if item.why in _FAILED_IMAGE]
+        applications = [item.name for item in self.updater_results if item.why in _FAILED_UPDATER]
+        return list(dict.fromkeys([*images, *applications]))
 
     def cautions_of(self, code: str) -> list[Caution]:
         """Return the script's warnings with a code."""

@@ -86,6 +86,8 @@ class ReportSummary:
     single: bool = False
     #: False for a plan that has not begun, such as one that awaits its approval.
     begun: bool = True
+    #: Whether it is about a dry run that no schedule has started.
+    dry_run: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -111,13 +113,13 @@ class WorkReport(ReportSummary):
 
 
 def newest(summaries: Sequence[ReportSummary]) -> ReportSummary | None:
-    """Return the newest report of work that has begun, if there is one; else the newest."""
-    return min(summaries, key=lambda summary: not summary.begun, default=None)
+    """Return the newest report of work that has begun and is no dry run, if there is one; else the newest."""
+    return min(summaries, key=lambda summary: (not summary.begun, summary.dry_run), default=None)
 
 
 def last_night(summaries: Sequence[ReportSummary]) -> ReportSummary | None:
     """Return the newest report that is not about a single patch, if there is one; else as :func:`newest`."""
-    return min(summaries, key=lambda summary: (not summary.begun, summary.single), default=None)
+    return min(summaries, key=lambda summary: (not summary.begun, summary.dry_run, summary.single), default=None)
 
 
 def shorten(sections: Sequence[ReportSection]) -> list[ReportSection]:

@@ -6,11 +6,12 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
-from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol.image_name import as_package, short
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
 from nanny_ops.protocol.patch_order import UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
+from nanny_ops.protocol.updater import as_package as application_name
 from nanny_ops.protocol.verdict import HaltOn, TargetVerdict
 
 RebootRule = Literal["never", "if-required", "always"]
@@ -37,6 +38,8 @@ FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
 MAX_RECHECK_MINUTES = 8 * 60
+#: The name of the only ring of a patch by hand.
+BY_HAND = "by hand"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -106,6 +109,11 @@ class RolloutTerms:
     def continues(self) -> bool:
         """Return whether it installs updates, and works around earlier failures."""
         return self.after_failure == "continue" and self.policy.mode == "apply"
+
+    @property
+    def is_by_hand(self) -> bool:
+        """Return whether it only carries the patch of targets that somebody has named, who then sees no rollout."""
+        return [ring.name for ring in self.rings] == [BY_HAND]
 
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
@@ -198,10 +206,12 @@ class PlannedTarget:
     canary: str = ""
     #: Pending updates that are left, since their versions are suspected of having broken a target.
     held_back: list[PlannedPackage] = field(default_factory=list)
-    #: Those of its updates that a schedule would hold back, and that this rollout installs; an image has its digest.
+    #: Suspects among its updates that no schedule holds, and that this rollout installs; an image has its digest.
     suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
+    #: What its last check has warned of in its updates, such as the new major version of a runtime.
+    cautions: list[str] = field(default_factory=list)
     #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
     #: updaters, versions, watch.
     lacks: list[str] = field(default_factory=list)
@@ -275,6 +285,15 @@ class RolloutPlan:
         """Return the suspects of failed patches that it would install: by package, its name with the version."""
         found = (item for ring in self.rings for target in ring.targets for item in target.suspects)
         return {item.name: f"{item.name} {short(item.version)}" for item in found}
+
+    def held_suspects(self) -> dict[str, str]:
+        """Return the suspects that it leaves, in the form of :meth:`suspects`; also images and applications."""
+        versions: dict[str, str] = {}
+        for target in (target for ring in self.rings for target in ring.targets):
+            versions |= {item.name: item.version for item in target.held_back}
+            versions |= {as_package(item.image): item.digest for item in target.images if item.why == "suspect"}
+            versions |= {application_name(one.name): one.newest for one in target.applications if one.why == "suspect"}
+        return {name: f"{name} {short(version)}".strip() for name, version in versions.items()}
 
     def packages(self) -> dict[PlannedPackage, list[str]]:
         """Return each package change with the names of its targets, security updates first."""

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.activity import failures as standing_failures
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
@@ -18,6 +19,7 @@ from nanny_ops.control.fleet import agent_problem, fleet, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
+from nanny_ops.control.notifications import heartbeat
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
@@ -68,15 +70,17 @@ class Overview:
     last_day: dict[str, int]
     #: The warnings of policies by the id of their agent.
     policy_warnings: dict[str, str]
-    #: Recent patches that were completed, but left their target degraded or unknown, or had no protection.
+    #: Recent patches that were completed, but left their target degraded or unknown, had no protection, or whose
+    #: update of an image or an application has failed.
     doubtful: list[NamedOrder]
     cves: cve_attention.CveAttention
     #: Open and muted findings.
     findings: list[Finding]
+    failing_heartbeats: list[heartbeat.Failing]
     holds: ChosenHolds
     #: By the id of an order above: the rollout that it has halted, and whether the schedule goes on by itself.
     halts: dict[str, tuple[Rollout, bool]]
-    #: The ids of the guests that the admin has excluded from their schedules.
+    #: The ids of the guests that the admin has excluded, from their schedules or from all patches.
     excluded: set[str]
 
 
@@ -85,7 +89,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     active = [
         agent for agent in agent_store.page(tx, person.teams, patch_status.MAX_ROWS, 0)[0] if agent.status != "revoked"
     ]
-    failures, count = activity_store.standing_failures(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
+    failures, count = standing_failures.standing(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
     last_day = order_history.visible(person, since=now - timedelta(days=1))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
@@ -93,7 +97,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
     stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
     halts = _halts(tx, stopped, {order.id for order in (*failures, *doubtful[:MAX_SHOWN])})
-    excluded = {key for team_id in {one.team_id for one in schedules} for key in schedule_cover.excluded(tx, team_id)}
+    excluded = {key for team_id in person.teams for key in schedule_cover.excluded(tx, team_id, now)}
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -113,6 +117,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         policy_warnings=policy_store.warnings(tx, person.teams),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
+        failing_heartbeats=heartbeat.failing(tx, person.teams, now),
         holds=ChosenHolds(tx, person.teams, settings, now, excluded),
         halts=halts,
         excluded=excluded,

@@ -10,10 +10,11 @@ from sqlalchemy import ColumnElement, func, select
 
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.prune import PUT_OFF
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
@@ -83,12 +84,41 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     failed = failed.where(operations.c.request["clone_only"].as_boolean().is_(None))  # the failed patch says it
     failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
     chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
-    chosen &= ~_has_later_attempt() & ~caveat_store.has_passed_in_rollout()
+    chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~caveat_store.has_passed_in_rollout()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
     )
     found = [StoredOrder(**row._mapping) for row in rows]
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
+
+
+def was_patched_since(tx: Tx, scope: str, target: str, since: datetime) -> bool:
+    """Return whether a later patch of a target has succeeded; ``target`` is as in an order."""
+    query = select(operations.c.id).join(agents, agents.c.id == operations.c.agent_id)
+    query = query.where(func.coalesce(agents.c.cluster_pk, agents.c.id) == scope, operations.c.target == target)
+    query = query.where(operations.c.kind == "patch", operations.c.request["mode"].as_string() == "apply")
+    query = query.where(operations.c.status == Status.COMPLETED, operations.c.created_at > since)
+    return tx.connection.execute(query.limit(1)).first() is not None
+
+
+def _is_no_failure() -> ColumnElement[bool]:
+    """Return the condition for an order with the status of a failure that needs nobody.
+
+    That is a dry run or a plan that a person has asked for, and a removal of snapshots that the sweep orders again.
+    """
+    work = operations.alias()
+    schedule_id = func.coalesce(rollouts.c.schedule_id, work.c.request["schedule_id"].as_string(), "")
+    dry_work = select(work.c.id).outerjoin(rollouts, rollouts.c.operation_id == work.c.id)
+    dry_work = dry_work.where(
+        work.c.id == func.coalesce(operations.c.parent_id, operations.c.id),
+        work.c.request["policy"]["mode"].as_string() == "dry-run",
+        schedule_id == "",
+    )
+    is_dry_run = (operations.c.kind == "patch") & operations.c.parent_id.is_(None)
+    is_dry_run &= operations.c.request["mode"].as_string().is_not_distinct_from("dry-run")
+    is_put_off = (operations.c.created_by == "prune") & operations.c.result[PUT_OFF].as_boolean().is_not(None)
+    needs_nobody = dry_work.correlate(operations).exists() | is_dry_run | is_put_off
+    return operations.c.status.in_(STATUSES["failed"]) & needs_nobody
 
 
 def _has_later_attempt() -> ColumnElement[bool]:
@@ -126,7 +156,8 @@ def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:
 
     A failure counts once, and not again for its rollout.
     """
-    query = select(operations.c.status, func.count()).where(wanted.where(), ~_is_told_by_its_orders())
+    query = select(operations.c.status, func.count())
+    query = query.where(wanted.where(), ~_is_told_by_its_orders(), ~_is_no_failure())
     query = query.group_by(operations.c.status)
     counts = Counter({row[0]: row[1] for row in tx.connection.execute(query)})
     for row in tx.connection.execute(_STOPPED.where(wanted.where())):

@@ -7,21 +7,27 @@ from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.investigations.kind import diagnosis_of
+from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.target_item import package_lines
+from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.finding import TOPICS, headline
 from nanny_ops.protocol.logic.opinion import in_order, statement
 from nanny_ops.protocol.logic.timeline import timeline_lines
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.report import guests_and_hosts
+from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, with_rest
 from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
@@ -103,6 +109,7 @@ _PAGES = {
     "batch": "batches",
     "playbook-run": "playbook-runs",
 }
+ROLLS_BACK = "nanny-ops now rolls the guest back to its snapshot; leave it to that. The report says how that has ended."
 #: Schedules that a message considers.
 MAX_SCHEDULES = 100
 #: CVEs that a message names.
@@ -125,14 +132,8 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     schedule_id = record["id"] if kind.startswith("schedule.") else detail.get("schedule_id")
     schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
     zone = wording.zone_of(tx, team_id, schedule.window_id if schedule else "")
-    if kind == "security.waiting":
-        return _security(tx, team_id, detail, zone)
-    if kind == "cve.exposed":
-        return _exposed(detail)
-    if kind == "patch.waiting":
-        return _repair_wait(tx, record, zone)
-    if kind.startswith("finding."):
-        return _findings(detail, zone, is_open=kind == "finding.opened")
+    if (text := _of_special_kind(tx, team_id, record, zone)) is not None:
+        return text
     happened, lines = _ending(tx, record) if kind.endswith(".ended") else (HAPPENED.get(kind) or _words(kind), [])
     patch = order_store.find(tx, detail.get("operation_id", "")) if kind == "patch.ended" else None
     verdict = patch_verdict.of(patch) if patch and patch.outcome == detail.get("outcome") else None
@@ -163,6 +164,22 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     return Text(f"{_subject(record, guest)}: {happened}", local, _path(record), kept)
 
 
+def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text | None:
+    """Return the text of an event that has a form of its own; None for any other."""
+    kind, detail = record["kind"], record["detail"]
+    if kind == "security.waiting":
+        return _security(tx, team_id, detail, zone)
+    if detail.get("by_hand"):
+        return _by_hand(tx, record, zone)
+    if kind == "cve.exposed":
+        return _exposed(detail)
+    if kind == "patch.waiting":
+        return _repair_wait(tx, record, zone)
+    if kind.startswith("finding."):
+        return _findings(detail, zone, is_open=kind == "finding.opened")
+    return None
+
+
 def _but(verdict: TargetVerdict) -> str:
     """Return what a title adds to the outcome of a patch."""
     bare = " without a snapshot or backup" if verdict.reason("no_protection") else ""
@@ -180,7 +197,12 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     noun = f"upgrade to Debian {detail['release']}" if detail.get("release") else noun
     happened, lines = f"{noun} {ENDINGS.get(outcome) or f'failed ({_words(outcome)})'}", []
     is_patch = kind == "patch" and not detail.get("release")
-    if is_patch and outcome in GOOD and (changes := report_store.changes(tx, [order_id]).get(order_id)):
+    step = rule.step_of(tx, record)
+    if step is not None and step_event.leads_to_rollback(tx, step):
+        lines = [ROLLS_BACK]
+    elif is_patch and step is not None and step.result_as(PatchSummary).not_updated:
+        happened = f"{noun} {ENDINGS[Outcome.PARTIAL]}"
+    elif is_patch and outcome in GOOD and (changes := report_store.changes(tx, [order_id]).get(order_id)):
         security, others, removed = results.packages(changes)
         number = counted(len(changes), "update") + (f" ({len(security):,} security)" if security else "")
         happened = f"check found {number}" if noun == "check" else f"{number} installed"
@@ -196,6 +218,28 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     if counts := {level: n for level, n in detail.get("verdict_counts", {}).items() if TONES[level] in {"bad", "warn"}}:
         happened += "".join(f"; {number:,} {level}" for level, number in counts.items() if level != "failed")
     return happened, lines
+
+
+def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
+    """Return the text of an event of the rollout behind a patch by hand, whose user knows only of a patch."""
+    targets = (
+        rollout_store.target_page(tx, record["id"], MAX_TARGETS, 0)[0] if record["kind"] == "rollout.ended" else []
+    )
+    failed = [target for target in targets if rollout_verdict.of(target).tone == "bad"]
+    if not failed:
+        return Text(f"{record['name']}: patch {_words(record['kind'].partition('.')[2])}", [], _path(record))
+    lines = []
+    for target in failed:
+        verdict = rollout_verdict.of(target)
+        patch = order_store.find(tx, target.orders.patch)
+        told = [*next_steps.headlines(tx, patch, verdict), *verdict.further()] if patch else verdict.lines()
+        told.append(verdict.remedy(target.target, target.orders.patch))
+        lines += [f"{target.name}: {told[0]}", *told[1:]] if targets[1:] else told
+    first = failed[0]
+    happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"
+    title = f"{join_names([target.name for target in failed])}: patch {happened}"
+    path = f"/console/orders/{first.orders.patch}" if first.orders.patch else _path(record)
+    return Text(title, [wording.with_local_times(line, zone) for line in lines if line], path)
 
 
 def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:

@@ -17,7 +17,7 @@ from nanny_ops.control.events.fleet_events import subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.investigations import explainer
-from nanny_ops.control.notifications import chosen, digest, message, rule, sender
+from nanny_ops.control.notifications import chosen, digest, message, rule, sender, step_event, watched
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.store import Delivery, Target
@@ -59,6 +59,7 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
         key: report
         for key, (work, event) in last.items()
         if report_subject.is_over(tx, work) and (report := _report(tx, target, work, event, settings, address, now))
+        if not watched.spares_report(tx, target, work, report)
     }
     messages = []
     for event, work in found:
@@ -66,7 +67,7 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
         # A person needs no second mail on the end of the work that a report is about; a program may.
         is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
         judged = chosen.without_holds(tx, target.team_id, record, settings, now) if target.type == "apprise" else record
-        if rule.wants(tx, target, judged) and not is_in_report:
+        if rule.wants(tx, target, judged) and not is_in_report and not watched.spares_event(tx, target, record):
             messages.append(message.of_event(tx, event, record, address))
         if work and report and event is last[work.id][1]:
             messages.append(report)
@@ -102,6 +103,9 @@ def _with_work(
     Stop before one whose rollout has yet to evaluate it, or whose report has a patch with an ``awaited`` explanation.
     """
     for event in events:
+        step = rule.step_of(tx, event.payload["record"]) if now - event.at < EVALUATION else None
+        if step is not None and step_event.is_undecided(tx, step):
+            return
         work = report_subject.of_event(tx, event.payload["record"], event.at) if "digest" in target.rules else None
         if work is not None and work.team_id != target.team_id:  # an agent has come from another team with its events
             work = None

@@ -9,18 +9,13 @@ from typing import Any
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.notifications import step_event
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
-from nanny_ops.protocol.logic import health, step_end
-from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.verdict import TONES, worst
 
 Record = Mapping[str, Any]
@@ -42,8 +37,6 @@ REBOOT_EVENTS = {
     **dict.fromkeys(("node.offline", "quorum.lost"), timedelta(seconds=30)),
     **dict.fromkeys(("node.online", "quorum.regained"), timedelta(minutes=6)),
 }
-#: The ends of the orders that a rollout places.
-STEP_EVENTS = frozenset({"patch.ended", "reboot.ended", "rollback.ended"})
 #: Steps of a node maintenance in which its node may be down.
 AWAY = frozenset({"reboot", "settle"})
 
@@ -98,10 +91,11 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
 def with_plan(tx: Tx, event: Event) -> Record:
     """Return the record of an event, with the detail ``planned`` if it is no news.
 
-    That is so if a reboot or a node maintenance explains it, and for the end of a step that its rollout takes up again.
+    That is so if a reboot or a node maintenance explains it, and for the end of a step that its parent takes up again.
     """
     record: Record = event.payload["record"]
-    if record["kind"] in STEP_EVENTS and _is_taken_up(tx, record["detail"].get("operation_id", "")):
+    step = step_of(tx, record)
+    if step is not None and step_event.is_taken_up(tx, step):
         return {**record, "detail": {**record["detail"], "planned": True}}
     if record["kind"] not in REBOOT_EVENTS or not record["cluster"]:
         return record
@@ -115,25 +109,11 @@ def with_plan(tx: Tx, event: Event) -> Record:
     return {**record, "detail": {**record["detail"], "planned": True}} if planned else record
 
 
-def _is_taken_up(tx: Tx, order_id: str) -> bool:
-    """Return whether an order has ended so that its rollout repeats or checks it, and then tells the result."""
-    order = order_store.find(tx, order_id)
-    parent = order_store.find(tx, order.parent_id) if order and order.parent_id else None
-    if order is None or parent is None or parent.kind != "rollout":
-        return False
-    end = patch_verdict.end_of(tx, order)
-    if end in {StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED}:
-        return True
-    # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
-    is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
-    if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
-        return True
-    return step_end.follows(end) in {Next.FOLLOW, Next.RETRY, Next.AWAIT_LOCK}
-
-
-def _is_healthy(tx: Tx, check: StoredOrder) -> bool:
-    report = restored(patch_store.report_of(tx, check.id) or {})
-    return health.compare(report.probes, (), report.service_changes, report.watch).state == "as_before"
+def step_of(tx: Tx, record: Record) -> StoredOrder | None:
+    """Return the order whose end an event tells, if it is of a kind that rollouts or node maintenance place."""
+    if record["kind"] not in step_event.KINDS:
+        return None
+    return order_store.find(tx, record["detail"].get("operation_id", ""))
 
 
 def _is_known_cause(tx: Tx, target: Target, record: Record) -> bool:

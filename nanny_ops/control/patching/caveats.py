@@ -1,6 +1,6 @@
-"""The two caveats of a patch that has succeeded, which every summary names: no protection, and a lost service.
+"""The caveats of a patch that has succeeded: no protection, a lost service, and a failed pull or updater.
 
-They fill the released fields ``unprotected`` and ``lost``; whatever judges a patch reads its verdict instead.
+They fill ``unprotected``, ``lost`` and ``not_updated``; whatever judges a patch reads its verdict instead.
 """
 
 from collections.abc import Sequence
@@ -61,3 +61,9 @@ def sentence(caveat: str, patches: Sequence[StoredOrder]) -> str:
     if not patches:
         return ""
     return f" {caveat}: {join_names(order.spec.name or order.target for order in patches)}."
+
+
+def what_has_failed(report: PatchReport | None) -> str:
+    """Return a sentence on the images and applications whose update has failed; empty if none has."""
+    failed = report.failed_updates() if report else []
+    return f"The update of {join_names(failed)} failed." if failed else ""

@@ -43,9 +43,10 @@ from nanny_ops.control.patching import (
     status_update,
     updater,
 )
+from nanny_ops.control.patching import exclusion as guest_exclusion
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure import next_steps, withholding
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -106,6 +107,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
             _refuse_left_alone(tx, person, agent, target)
+        guest_exclusion.refuse(target.guest, request, now)
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
@@ -117,13 +119,16 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             request = preview.apply_dry_run(tx, person, request, target.name, held)
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
-        _refuse_held(request.only, held)
+        _refuse_held([*request.only, *request.include_held], held)
         script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
         if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
             spec = replace(spec, tries_health_check=True)
         spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
-        stored = options.spec_to_stored(updater.with_plan(tx, spec, agent, key, target.vmid, now))
+        spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
+        if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
+            spec = withholding.apply(tx, agent.team_id, key, spec)
+        stored = options.spec_to_stored(spec)
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
@@ -193,8 +198,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Pass the order on if its guest has moved since the last sweep."""
-        return relocation.leave(tx, order, now) if order.vmid else None
+        """Withdraw the order if its guest has been excluded, or pass it on if that has moved since the last sweep."""
+        if not order.vmid:
+            return None
+        return guest_exclusion.withdraw(tx, order, now) or relocation.leave(tx, order, now)
 
     def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
         """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
@@ -212,6 +219,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         agent = agent_store.find(tx, order.agent_id) if patch_upgrade.is_upgrade(order) else None
         if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
             return order, refusal
+        if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
+            order = _with_new_suspects(tx, order)
         return hold.begin(tx, order, now, amends=amends)
 
     def longest_seconds(self, order: StoredOrder) -> int:
@@ -352,6 +361,8 @@ def check_arguments(request: PatchTerms) -> None:
     """Raise ValidationFailed for names and arguments that cannot be passed to a script."""
     for pattern in request.exclude:
         package_pattern.check("exclude", pattern)
+    for pattern in request.include_held:
+        package_pattern.check("include_held", pattern)
     for name in request.only:
         if not is_package(name):
             raise ValidationFailed(f"only: {name!r} is not the name of a package.", field="only")
@@ -363,6 +374,13 @@ def check_arguments(request: PatchTerms) -> None:
         shlex.split(request.script_args)
     except ValueError as error:
         raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
+
+
+def _with_new_suspects(tx: Tx, order: StoredOrder) -> StoredOrder:
+    """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
+    spec = order.request_as(PatchSpec)
+    held = withholding.apply(tx, order.team_id, status_update.place(tx, order), spec).held_back
+    return order if held == spec.held_back else order.with_request(replace(spec, held_back=held))
 
 
 def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:
@@ -381,10 +399,12 @@ def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:
         script_args=request.script_args,
         exclude=request.exclude,
         only=request.only,
+        include_held=request.include_held,
         security_only=request.security_only,
         timeout_seconds=request.timeout_seconds,
         holds=list(held),
         script_id=request.script_id,
+        ignore_exclusion=request.ignore_exclusion,
         as_shown=request.as_shown,
         cves=request.cves,
         **{name: getattr(request, name) for name in OPTIONS},

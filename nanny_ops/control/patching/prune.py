@@ -50,6 +50,8 @@ from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 #: Maximum snapshots examined for one request, and maximum orders that it may create.
 MAX_ROWS, MAX_ORDERS = 100_000, 500
+#: Marks a result in which no removal has failed, and some have to wait.
+PUT_OFF = "put_off"
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
 STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
 WAITS = "Its removal stalls the guest, and waits for the next window."
@@ -87,7 +89,11 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the outcome for each snapshot."""
         del succeeded
-        return {"removals": [asdict(removal) for removal in _plain(result)]}
+        kept: dict[str, Any] = {"removals": [asdict(removal) for removal in _plain(result)]}
+        has_failure = any(removal.outcome in ("failed", "refused") for removal in result.removals)
+        if result.outcome in (Outcome.BLOCKED, Outcome.PARTIAL) and not has_failure:
+            kept[PUT_OFF] = True
+        return kept
 
     def on_result(self, tx: Tx, order: StoredOrder, result: PruneResult, now: datetime) -> None:
         """Store the outcome for each snapshot, with the reason if it was not removed."""
@@ -98,10 +104,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
 
         The sweep orders it again each day, and the snapshot's row has the reason, so nobody is notified.
         """
-        if order.created_by != self.name or order.outcome not in (Outcome.BLOCKED, Outcome.PARTIAL):
-            return {}
-        has_failure = any(removal.outcome in ("failed", "refused") for removal in order.result_as(Removed).removals)
-        return {} if has_failure else {"planned": True}
+        return {"planned": True} if order.created_by == self.name and PUT_OFF in (order.result or {}) else {}
 
     def to_record(self, order: StoredOrder) -> PruneRecord:
         """Return an order as its agent gets it."""

@@ -190,6 +190,9 @@ def ingest(
         to, outcome, reason = Status.FAILED, Outcome.PARTIAL, f"{still_open} {reason}".strip()
     if lost := _cleaned(caveats.what_is_lost(metadata.report, outcome)):
         kept["lost"] = lost
+    if outcome in GOOD and (failed := _cleaned(caveats.what_has_failed(metadata.report))):
+        kept["not_updated"] = failed
+        reason = failed if outcome is Outcome.NOTHING_TO_DO else f"{failed} {reason}".strip()
     changes, found = _rated(tx, order, changes, found)
     # The packages of a release that the guest did not get or keep are no updates of its present one.
     is_void = patch_upgrade.is_upgrade(order) and outcome is not Outcome.OK

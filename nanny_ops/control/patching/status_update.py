@@ -24,7 +24,7 @@ from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import NEXT_BOOT, REPOSITORY_MISSING, PatchReport
+from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, REPOSITORY_MISSING, Caution, PatchReport
 from nanny_ops.protocol.text.clock import stamp
 
 #: Keys of a report that are stored.
@@ -35,6 +35,9 @@ STARTED_ANEW: dict[str, Any] = {"services": [], "reboot_required": False, "reboo
 UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGET_LOST, Outcome.BAD_OUTPUT)
 #: The maximum length of each list and text among them.
 MAX_ITEMS, MAX_TEXT = 100, 300
+#: The key of the warnings about pending updates, and the codes of those that are stored otherwise or not at all.
+CAUTIONS = "cautions"
+_OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, "old_kernels")
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
@@ -47,6 +50,8 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     body.pop(CHECK_DUE, None)
     if report is not None and (report.cautions_of(NEXT_BOOT) or NEXT_BOOT in body):
         body[NEXT_BOOT] = "" if report.rolled_back else report.caution_text(NEXT_BOOT)[:1000]
+    if report is not None and is_complete:
+        body = _with_cautions(body, order, report)
     is_named = bool(order.request_as(PatchSpec).script_id)
     body = left_alone.after_order(body, report, is_named=is_named, is_complete=is_complete)
     if report is not None and report.release_upgrade is not None:
@@ -70,6 +75,20 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         after = application_status.remember(after, report, now)
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
+
+
+def cautions_of(status: Upkeep) -> list[Caution]:
+    """Return what the last check or patch of a target has warned of in the updates that are pending."""
+    return [Caution(**stored) for stored in status.body.get(CAUTIONS, ())]
+
+
+def _with_cautions(body: dict[str, Any], order: StoredOrder, report: PatchReport) -> dict[str, Any]:
+    kept = [caution for caution in report.cautions if caution.code not in _OTHER_CAUTIONS]
+    if order.spec.mode == "apply":  # what the others warned of has happened
+        kept = [caution for caution in kept if caution.code == LEFT_FOR_NODE]
+    if kept:
+        return {**body, CAUTIONS: [asdict(caution) for caution in kept[:MAX_ITEMS]]}
+    return {name: value for name, value in body.items() if name != CAUTIONS}
 
 
 def _after_upgrade(

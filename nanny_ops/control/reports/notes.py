@@ -51,7 +51,7 @@ _LEFT = {"tested_gone": "tested_gone", "untested": "untested_left", "newer_than_
 
 
 def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
-    """Return the facts of a patch that was kept; ``rechecked`` is None if no target of its run was."""
+    """Return the facts of a patch that was kept; ``rechecked`` is None if there is nothing to say of a recheck."""
     facts: Facts = {}
     if (shield := report.protection) is not None and shield.kind != "none":
         if shield.kind == "snapshot" or shield.ours:

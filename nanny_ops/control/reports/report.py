@@ -95,9 +95,16 @@ def page(tx: Tx, person: Person, limit: int, offset: int) -> tuple[list[ReportSu
     rows, total = report_store.page(tx, person.teams, limit, offset)
     keys = [row[0] for row in rows]
     singles, plans = report_store.with_one_target(tx, keys), report_store.not_begun(tx, keys)
+    dry_runs = report_store.dry_runs(tx, keys)
     return [
         ReportSummary(
-            id=key, team_id=team, name=name, started_at=stamp(at), single=key in singles, begun=key not in plans
+            id=key,
+            team_id=team,
+            name=name,
+            started_at=stamp(at),
+            single=key in singles,
+            begun=key not in plans,
+            dry_run=key in dry_runs,
         )
         for key, team, name, at in rows
     ], total
@@ -382,7 +389,8 @@ def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
     parent, schedule = subject.parent, subject.schedule
     if parent is not None and parent.status in OPEN and subject.state not in _STOPS:
         path = f"/console/{parent.kind}s/{parent.id}"
-        yield ReportItem(name=f"The {parent.kind} is not finished", lines=[parent.reason], path=path)
+        noun = "patch" if parent.kind == "rollout" and request_of(parent).is_by_hand else parent.kind
+        yield ReportItem(name=f"The {noun} is not finished", lines=[parent.reason], path=path)
     elif parent is not None and parent.kind == "rollout" and request_of(parent).policy.mode == "dry-run":
         yield ReportItem(name="This was a check; nothing was installed")
     if schedule is not None:

@@ -15,6 +15,7 @@ from nanny_ops.control.reports import notes
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Change, Child
 from nanny_ops.control.reports.subject import Subject
+from nanny_ops.control.rollouts import recheck
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.logic import target_key
@@ -77,8 +78,8 @@ class _Facts:
     patch: Child | None = None
     reboot: Child | None = None
     verdict: TargetVerdict | None = None
-    #: Whether it was checked again before the report.
-    rechecked: bool = False
+    #: Whether it was checked again before the report; None if no target was, or it had been checked just before.
+    rechecked: bool | None = None
 
 
 def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
@@ -93,9 +94,8 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
                 setattr(facts, child.kind, child)
     ids = [facts.patch.id for facts in found.values() if facts.patch]
     changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
-    has_rechecks = any(facts.rechecked for facts in found.values())
     results = [
-        _to_target(facts, changes.get(order_id, []), details.get(order_id, {}), has_rechecks=has_rechecks)
+        _to_target(facts, changes.get(order_id, []), details.get(order_id, {}))
         for facts in found.values()
         for order_id in [facts.patch.id if facts.patch else ""]
         if facts.patch or facts.reboot or facts.state != "succeeded"
@@ -134,12 +134,12 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
             facts = _Facts(node.name, "host", node.name, state, step, reason=node.reason)
             yield host_key(node.agent_id), replace(facts, verdict=maintenance_verdict.of(tx, subject.parent, node))
         return
-    for row in rollout_store.target_page(tx, subject.parent.id, MAX_TARGETS, 0)[0]:
+    rows = rollout_store.target_page(tx, subject.parent.id, MAX_TARGETS, 0)[0]
+    rechecked = recheck.results(tx, rows)
+    for row in rows:
         is_host = target_key.parse(row.target).is_host
         facts = _Facts(row.name, "host" if is_host else row.target, row.node, row.state, row.step, row.outcome or "")
-        verdict = rollout_verdict.of(row)
-        rechecked = bool(row.orders.recheck) and row.waiting_since is None and not verdict.reason("not_rechecked")
-        facts = replace(facts, reason=row.reason, verdict=verdict, rechecked=rechecked)
+        facts = replace(facts, reason=row.reason, verdict=rollout_verdict.of(row), rechecked=rechecked.get(row.place))
         yield row.target if is_host else f"{row.scope}/{row.target}", facts
 
 
@@ -184,9 +184,7 @@ def _verdict(facts: _Facts) -> TargetVerdict:
     return judge(Facts(state="running" if facts.patch and facts.patch.status == Status.RUNNING else "pending"))
 
 
-def _to_target(
-    facts: _Facts, changes: Sequence[Change], details: Mapping[str, Any], *, has_rechecks: bool
-) -> ReportTarget:
+def _to_target(facts: _Facts, changes: Sequence[Change], details: Mapping[str, Any]) -> ReportTarget:
     patch, (security, others, removed) = facts.patch, packages(changes)
     result = _result(facts, changed=bool(changes))
     rebooted = facts.reboot is not None and facts.reboot.outcome in GOOD
@@ -196,7 +194,7 @@ def _to_target(
     by_order = by_order and facts.step != "probe"
     outcome, reason = (last.outcome or "", last.reason) if last and by_order else (facts.outcome, facts.reason)
     is_kept = patch is not None and patch.mode == "apply" and patch.outcome in GOOD and result != Result.ROLLED_BACK
-    rechecked = facts.rechecked if has_rechecks and changes else None
+    rechecked = facts.rechecked if changes else None
     noted = notes.of(restored(details), rebooted=rebooted, rechecked=rechecked) if is_kept else {}
     return ReportTarget(
         name=facts.name,

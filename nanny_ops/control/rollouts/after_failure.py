@@ -7,7 +7,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, options, script_support
-from nanny_ops.control.patching.failure import failure_history, repair_check
+from nanny_ops.control.patching.failure import failure_history, held_suspects, repair_check, withholding
 from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -26,7 +26,23 @@ from nanny_ops.protocol.text.clock import EPOCH
 def as_check(child: StoredOrder) -> StoredOrder:
     """Return the draft of a patch as a dry run of all packages."""
     spec = replace(child.request_as(PatchSpec), mode="dry-run", protect="none", only=[], security_only=False)
-    return child.with_request(spec)
+    return child.with_request(replace(spec, held_back=[]))
+
+
+def may_be_outdated(run: Run, target: Target, child: StoredOrder) -> bool:
+    """Return whether a check must show which versions a patch would get, since that decides what is held back."""
+    spec = child.request_as(PatchSpec)
+    if spec.held_back:  # a newer version may have appeared
+        return True
+    held_back = held_back_of(run)
+    if spec.mode != "apply" or not held_back.suspects or not held_suspects.of_teams(run.tx, [target.team_id]):
+        return False
+    return _is_stale(run, target)
+
+
+def _is_stale(run: Run, target: Target) -> bool:
+    status = patch_status_store.find(run.tx, *target.place)
+    return ((status and status.looked_at) or EPOCH) < held_back_of(run).since
 
 
 def check_before(
@@ -53,9 +69,7 @@ def check_before(
         fleet = Availability(run.tx, target.team_id, run.request.service_tags, run.now)
         if reason := fleet.partner_to_repair(machine, held_back.histories):
             raise Conflict(reason)
-    status = patch_status_store.find(run.tx, *target.place)
-    is_stale = ((status and status.looked_at) or EPOCH) < held_back.since
-    if check is None and (is_stale or own.search.held or _holds(run, target, child)):
+    if check is None and (_is_stale(run, target) or own.search.held or _holds(run, target, child)):
         return as_check(child)
     return None
 
@@ -114,7 +128,7 @@ def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
     pending = [(row.name, row.candidate) for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
     held_back = held_back_of(run)
     return [
-        Hold(name=name, reason=f"{version} {held_back.charge((name, version), broken)}."[:1024], scope="guest")
+        withholding.as_hold(name, version, held_back.charge((name, version), broken))
         for (name, version), broken in held_back.on(target.place, pending).items()
     ]
 
@@ -122,5 +136,5 @@ def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
 def held_back_of(run: Run) -> HeldBack:
     """Return what a rollout holds back; it is read once in each step."""
     if run.held_back is None:
-        run.held_back = HeldBack(run.tx, run.progress.team_id)
+        run.held_back = HeldBack(run.tx, run.progress.team_id, run.request.policy.include_held)
     return run.held_back

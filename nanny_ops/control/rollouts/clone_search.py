@@ -216,6 +216,7 @@ def _as_try(child: StoredOrder, limit: VersionLimit) -> StoredOrder:
         run_updaters=False,
         updaters=None,
         limit=limit,
+        held_back=[],
     )
     return child.with_request(spec)
 

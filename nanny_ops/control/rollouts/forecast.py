@@ -10,8 +10,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.patching import cve, estimate, hold, image, updater
-from nanny_ops.control.patching.failure import held_versions, repair_check
+from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
+from nanny_ops.control.patching.failure import held_suspects, held_versions, repair_check, withholding
+from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
@@ -24,7 +25,7 @@ from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import as_package
-from nanny_ops.protocol.patch_report import NEXT_BOOT
+from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -47,7 +48,7 @@ class Planner:
         self.fleet = Availability(tx, team_id, terms.service_tags, now)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = hold_store.active(tx, team_id, now)
-        self._held_back = held_versions.HeldBack(tx, team_id)
+        self._held_back = held_versions.HeldBack(tx, team_id, terms.policy.include_held)
         self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
         self._scope = ""
@@ -100,6 +101,7 @@ class Planner:
             held_back=held,
             suspects=self._suspects(place, packages or [], images) if policy.mode == "apply" else [],
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
+            cautions=_cautions(known, packages or []) if policy.mode == "apply" else [],
             lacks=self._lacks(machine),
             images=images,
             applications=self._applications(machine, known, outlook),
@@ -113,15 +115,24 @@ class Planner:
         self, place: estimate.Place, packages: list[PlannedPackage]
     ) -> tuple[list[PlannedPackage], list[PlannedPackage]]:
         """Return the packages that are installed, and those that are held back after a failure."""
-        if not (self._terms.continues and self._held_back.histories):
+        if not self._held_back.histories:
             return packages, []
-        held = dict(self._held_back.on(place, ((item.name, item.version) for item in packages)).keys())
+        held = {item.package for item in self._held_by_schedules(place)}
+        if self._terms.continues:
+            held = {name for name, _ in self._held_back.on(place, ((item.name, item.version) for item in packages))}
         return [item for item in packages if item.name not in held], [item for item in packages if item.name in held]
+
+    def _held_by_schedules(self, place: estimate.Place) -> list[HeldSuspect]:
+        """Return the suspects that the draft of any patch leaves on a target."""
+        policy = self._terms.policy
+        if policy.mode != "apply" or not self._held_back.suspects:
+            return []
+        return held_suspects.of_target(self._tx, self._team_id, place, policy.include_held)
 
     def _suspects(
         self, place: estimate.Place, packages: list[PlannedPackage], images: list[PlannedImage]
     ) -> list[PlannedPackage]:
-        """Return the planned updates that a schedule would hold back."""
+        """Return the planned updates that are suspects, and that no schedule holds."""
         if not self._held_back.suspects:
             return []
         digests = dict.fromkeys((as_package(item.image), item.digest) for item in images if not item.why)
@@ -140,6 +151,8 @@ class Planner:
             return partner
         if own.search.blamed or own.search.pool:
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
+        if known.lacks_repository:  # its trouble is whole sentences
+            return known.trouble
         if known.trouble:
             return f"Its last check or patch ended with {known.trouble[:MAX_TROUBLE].rstrip('. ')}."
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):
@@ -185,6 +198,7 @@ class Planner:
             return []
         guest = Guest.of(self._tx, known)
         plan = image_limit.narrow(ImagePlan(), self._terms, guest, self._start, None)
+        plan = withholding.of_images(plan, self._held_by_schedules(machine.place))
         if self._terms.continues:
             plan = image_limit.with_suspects(plan, self._held_back, machine.place)
         return list(image_limit.forecast(plan, guest, self._excluded(machine), self._terms.policy.accept_outside_data))
@@ -197,7 +211,7 @@ class Planner:
             return []
         if machine.agent is None or updater.obstacle(self._tx, machine.agent):
             return []
-        plan = updater.plan_of(known, self._now)
+        plan = withholding.of_updaters(updater.plan_of(known, self._now), self._held_by_schedules(machine.place))
         if self._terms.continues:
             plan = updater_limit.without_suspects(plan, self._held_back, known)
         plan = updater_limit.narrow(plan, self._terms, known, self._start, follows_canary=False)
@@ -281,6 +295,16 @@ class Planner:
         if self._terms.policy.probes and machine.agent and DRY_RUN_PROBES not in machine.agent.features:
             return "Its agent cannot repeat probes after a reboot or the bake time; update it."
         return ""
+
+
+def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackage]) -> list[str]:
+    """Return the warnings of a target's last check, without those about updates that it does not get."""
+    names = {bare_name(item.name) for item in packages}
+    return [
+        caution.text
+        for caution in status_update.cautions_of(known)
+        if caution.code == LEFT_FOR_NODE or (bare_name(caution.package) in names if caution.package else names)
+    ]
 
 
 def estimate_end(

@@ -87,7 +87,7 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
             return child, orders
         return _completed(run, target, machine, child), orders
     if backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
-        child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none"))
+        child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none", held_back=[]))
         is_check = True
     else:
         child, is_check = version_limit.apply(run, target, machine, child)

@@ -37,17 +37,22 @@ def draft(
     vmid = target_key.parse(machine.target).in_request
     spec: dict[str, Any] = {"name": machine.name, "node": machine.node}
     if step == "reboot":
-        reason, timeout = f"Rollout {request.name}".strip(), request.reboot_timeout_seconds
+        reason = "After a patch" if request.is_by_hand else f"Rollout {request.name}".strip()
+        timeout = request.reboot_timeout_seconds
         reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
         draft = order_service.draft(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
+        spec["after_patch"] = True
     else:
         patch = PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid)
+        if step == "probe":  # a guest that was excluded after its patch is still checked
+            patch = replace(patch, ignore_exclusion=True)
         if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place, now)):
             patch = replace(patch, cves=[], mode="dry-run", protect="none")  # closed since the plan
         draft = order_service.draft(tx, person, "patch", agent, patch, now)
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
+        draft.request.pop("held_back", None)
     draft.request.update(spec)  # a copy of the order for each target slows a large plan
     return draft
 

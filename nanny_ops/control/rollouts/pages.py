@@ -44,9 +44,10 @@ async def show_rollout(
     listed = await rollout_api.list_rollout_targets(
         rollout_id, visit.person, visit.control, paging, state or None, ring
     )
-    if follow and listed.total == len(listed.items) == 1:
+    if (follow or rollout.request.is_by_hand) and listed.total == len(listed.items) == 1:
         (target,) = listed.items
-        if "patch" in target.orders:
+        is_only_checked = target.orders.get("patch") == target.orders.get("check") and not rollout.finished_at
+        if "patch" in target.orders and not is_only_checked:
             return visit.redirect(f"/console/orders/{target.orders['patch']}")
         return visit.render("rollout_waiting.html", rollout=rollout, target=target)
     return visit.render("rollout.html", rollout=rollout, listed=listed, state=state, chosen=ring)

@@ -54,6 +54,7 @@ LATER_TERMS = {
     "recheck_minutes": 0,
 }
 LATER_POLICY = {
+    "ignore_exclusion": False,
     "restart_services": False,
     "restart_except": [],
     "update_images": False,
@@ -62,6 +63,7 @@ LATER_POLICY = {
     "rehearse": False,
     "keep_backups": False,
     "cves": [],
+    "include_held": [],
 }
 
 
@@ -160,7 +162,7 @@ def _make(
     start: datetime | None,
 ) -> Plan:
     check(tx, team_id, request)
-    chosen = _choose(tx, team_id, request)
+    chosen = _choose(tx, team_id, request, start or now)
     wanted = [target for target in chosen.targets if only is None or only(target.place)]
     wanted = cve.exposed(tx, request.policy, wanted, now)
     if len(wanted) > MAX_TARGETS:
@@ -176,9 +178,16 @@ def _make(
     return Plan(request, *_in_rings(tx, team_id, request, targets, now, starts, strict=strict), skipped)
 
 
-def _choose(tx: Tx, team_id: str, request: RolloutRequest) -> selection.SelectionResult:
-    start_stopped = request.policy.start_stopped
-    return selection.choose(tx, team_id, request.select, request.exclude, start_stopped=start_stopped, can_wait=True)
+def _choose(tx: Tx, team_id: str, request: RolloutRequest, start: datetime) -> selection.SelectionResult:
+    return selection.choose(
+        tx,
+        team_id,
+        request.select,
+        request.exclude,
+        start_stopped=request.policy.start_stopped,
+        patching=selection.Patching(request.policy, start),
+        can_wait=True,
+    )
 
 
 def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Sequence[str]) -> ValidationFailed:
@@ -309,7 +318,7 @@ def _latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: dateti
     planned = {row.place for row in rows}
     late = [
         target
-        for target in _choose(tx, progress.team_id, request).targets
+        for target in _choose(tx, progress.team_id, request, now).targets
         if (target.target, target.name) in left_out and target.place not in planned
     ]
     late = cve.exposed(tx, request.policy, late, now)[: MAX_TARGETS - len(rows)]
@@ -367,6 +376,8 @@ def _accepted(
 ) -> tuple[list[Candidate], list[Skipped]]:
     """Return the targets for which an order could be placed now, and the others with the reason."""
     accepted, refused = [], []
+    # The selection has decided on exclusions, and one may end before the start.
+    request = replace(request, policy=replace(request.policy, ignore_exclusion=True))
     selection.read_ahead(tx, team_id, targets)
     for target in targets:
         try:

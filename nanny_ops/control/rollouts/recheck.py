@@ -5,18 +5,21 @@ A target keeps its state meanwhile; ``waiting_since`` is set until the result is
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import retry, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
+from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -70,6 +73,27 @@ def withdraw(run: Run) -> None:
     """Cancel the rechecks that have not begun."""
     for target in _in_recheck(run):
         rollout_target.cancel_unless_begun(run, target, target.orders.recheck)
+
+
+def results(tx: Tx, targets: Sequence[Target]) -> dict[Place, bool]:
+    """Return whether each target was rechecked; empty if none was. One whose last check was recent needed none."""
+    rechecked = {
+        target.place
+        for target in targets
+        if target.orders.recheck and target.waiting_since is None
+        if not rollout_verdict.of(target).reason("not_rechecked")
+    }
+    if not rechecked:
+        return {}
+    orders = order_store.get_many(tx, [key for target in targets for key in target.orders.ids()])
+    rechecks = [orders[target.orders.recheck] for target in targets if target.orders.recheck in orders]
+    recent = min((order.created_at - RECENT for order in rechecks), default=None)
+    found = {}
+    for target in targets:
+        ends = [orders[key].finished_at or EPOCH for key in target.orders.ids() if key in orders]
+        if target.orders.recheck or recent is None or max(ends, default=EPOCH) <= recent:
+            found[target.place] = target.place in rechecked
+    return found
 
 
 def _in_recheck(run: Run) -> list[Target]:

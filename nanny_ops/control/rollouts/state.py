@@ -23,6 +23,7 @@ from nanny_ops.protocol.text.clock import stamp_optional
 
 #: The states in which a rollout starts orders.
 ACTIVE = frozenset({"waiting", "running", "baking"})
+_RING_EVENTS = frozenset({"ring_started", "ring_passed"})
 
 
 @dataclass(frozen=True)
@@ -108,10 +109,14 @@ class Run:
             self.emit(event)
 
     def emit(self, event: str, **more: Any) -> None:
-        """Emit a fleet event."""
+        """Emit a fleet event; a patch by hand has none about its ring."""
         progress = self.progress
+        if self.request.is_by_hand and event in _RING_EVENTS:
+            return
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring.name}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
+        if self.request.is_by_hand:
+            more["by_hand"] = True
         if event in {"halted", "ended"}:
             more["verdict_counts"] = rollout_store.verdict_counts(self.tx, self.order.id)
         parent.emit(self.tx, progress.team_id, self.order.id, f"rollout.{event}", more, self.now, name=progress.name)

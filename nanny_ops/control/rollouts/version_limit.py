@@ -44,6 +44,8 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
     continues = run.request.continues
     if continues and (check := after_failure.check_before(run, target, machine, child, _check(run, target))):
         return check, True
+    if not continues and not was_checked(run, target) and after_failure.may_be_outdated(run, target, child):
+        return after_failure.as_check(child), True
     child, is_check = _limit(run, target, machine, child)
     if is_check:
         return child, True

@@ -14,12 +14,11 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching import hold, hold_admin
-from nanny_ops.control.patching.failure import failure_history, held_versions, hold_proposal
+from nanny_ops.control.patching.failure import failure_history, held_suspects, hold_proposal
+from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
-from nanny_ops.control.schedules import held_suspects
-from nanny_ops.control.schedules.held_suspects import HeldSuspect
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.package_exception import PackageException, ProposedHold
 from nanny_ops.protocol.patch_order import HoldScope
@@ -134,7 +133,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
     return PackageException(
         id=suspect.id,
         package=suspect.package,
-        reason=f"It {held_versions.charge((suspect.package, suspect.version), suspect.broken)}.",
+        reason=f"It {suspect.charge}.",
         scope=scope,
         tag="",
         agent_id=_key(targets[0]) if scope == "host" else "",

@@ -3,9 +3,11 @@
 They fill in what a request leaves out, and the result is stored. So a later release changes no stored schedule.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
+
+from nanny_ops.protocol.rollout import BY_HAND
 
 #: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
 ANY_STORAGE = "@auto"
@@ -88,6 +90,30 @@ def terms(given: Mapping[str, Any]) -> dict[str, Any]:
     if "halt_on" not in given and offline:
         del found["halt_on"]
     return found if "select" in given else {"all": True} | found
+
+
+def by_hand(
+    names: Sequence[str], select: Mapping[str, Any], given: Mapping[str, Any], *, reboots: bool
+) -> dict[str, Any]:
+    """Return the request for a patch of the targets that somebody has named; ``given`` has fields of ``PatchTerms``.
+
+    It is a rollout, since only a rollout reboots where that is required.
+    """
+    request: dict[str, Any] = {
+        "name": ", ".join(names)[:128],
+        "select": dict(select),
+        "policy": given,
+        "halt_on": "outcome",
+    }
+    request["rings"] = [ring_by_hand(len(names))]
+    if not reboots:
+        request["reboot"] = "never"
+    return terms(request)
+
+
+def ring_by_hand(size: int) -> dict[str, Any]:
+    """Return the only ring of a patch by hand. All its targets may fail, so that it ends, and is never left halted."""
+    return {"name": BY_HAND, "max_failures": size}
 
 
 def schedule(given: Mapping[str, Any]) -> dict[str, Any]:

@@ -38,7 +38,7 @@ def brief(plan: RolloutPlan) -> list[str]:
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
-        lines += [*_name_servers(targets), *exceptions(plan), *_held_back(targets), _reboots(plan.request, targets)]
+        lines += [*_name_servers(targets), *exceptions(plan), _reboots(plan.request, targets)]
     else:
         lines.append(DRY_RUN)
     return [*lines, *_left_out(plan)]
@@ -55,7 +55,8 @@ def exceptions(plan: RolloutPlan) -> list[str]:
     """Return only where a plan falls short of a patch with a snapshot: protection, what is left, and known doubts."""
     targets = _targets(plan)
     weak = () if plan.request.policy.protect == "none" else _weak_protection(targets)
-    return [*weak, *_images_left(targets), *_applications_left(targets), *_doubts(targets)]
+    left = [*_images_left(targets), *_applications_left(targets)]
+    return [*weak, *left, *_cautions(targets), *_doubts(targets), *_held_back(targets)]
 
 
 def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
@@ -276,6 +277,10 @@ def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     return _by_reason("In doubt", [(target.doubt, target.name) for target in targets if target.doubt])
 
 
+def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    return _by_reason("Take care", [(text, target.name) for target in targets for text in target.cautions])
+
+
 def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     held = [(join(f"{item.name} {item.version}" for item in one.held_back), one.name) for one in targets]
     return _by_reason(
@@ -284,6 +289,7 @@ def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
 
 
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:
+    yield from _cautions(_targets(plan))
     yield from _doubts(_targets(plan))
     yield from _held_back(_targets(plan))
     if plan.request.continues:

@@ -130,7 +130,13 @@ def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation]
     if rows and not as_json:
         places = Places(client, [row["target"] for row in rows])
         rows = [{**row, **places.of(row), "state": row["outcome"] or row["status"]} for row in rows]
+        rows = [row | {"reason": f"Dry run: {row['reason']}"} if _is_dry_run(row) else row for row in rows]
     show(rows, COLUMNS, as_json=as_json)
+
+
+def _is_dry_run(row: dict[str, Any]) -> bool:
+    spec = row.get("spec", {})
+    return "dry-run" in (spec.get("mode"), spec.get("policy", {}).get("mode"))
 
 
 def show_status(order: Order | Reboot | Investigation | Update, *, as_json: bool) -> None:

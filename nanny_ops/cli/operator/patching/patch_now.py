@@ -9,8 +9,9 @@ from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_as_package, guest_exclusion
 from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait, suspect_prompt
-from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
+from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, INCLUDE_HELD_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, Yes, find_target
@@ -36,6 +37,12 @@ def now(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check for updates, and list them.")] = False,
     security_only: Annotated[bool, typer.Option("--security-only", help="Install only security updates.")] = False,
     exclude: Annotated[list[str] | None, typer.Option(help="Packages to skip; repeatable.")] = None,
+    include_held: Annotated[
+        list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)
+    ] = None,
+    ignore_exclusion: Annotated[
+        bool, typer.Option("--ignore-exclusion", help=guest_exclusion.IGNORE_HELP, rich_help_panel=MORE)
+    ] = False,
     images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
     updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
     accept_outside_data: Annotated[
@@ -64,9 +71,13 @@ def now(
     policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
     policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
     policy |= {"mode": "dry-run", "protect": "none", "probes": []} if dry_run else {}
+    policy |= patch_choice.included(include_held)
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in patch_choice.split_values(names) or names]
         found = list({target.label: target for target in named}.values())
+        guest_as_package.check(client, policy["exclude"])
+        if not dry_run:
+            policy |= guest_exclusion.for_patch([one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes)
         request = _request(found, policy, reboots=not no_reboot)
         plan = _plan(client, request, len(found))
         if not (dry_run or yes) and (suspects := suspect_prompt.to_leave_out(plan)):
@@ -95,12 +106,8 @@ def _request(targets: list[Target], policy: dict[str, Any], *, reboots: bool) ->
     if guests:  # not by their agents: the one that reports a guest may be that of another node
         select = {"vmids": _distinct(guests, "vmid"), "nodes": _distinct(guests, "node")}
         select |= {"clusters": _distinct(guests, "cluster")} if all(guest["cluster"] for guest in guests) else {}
-    # With a budget for all its targets, the rollout ends after a failure; else it would halt, and wait to be aborted.
-    given: dict[str, Any] = {"select": select, "policy": policy, "rings": [{"max_failures": len(targets)}]}
-    given["name"] = ", ".join(target.name for target in targets)[:128]
-    given["halt_on"] = "outcome"  # the targets that were named are patched whatever becomes of the others
-    # The reboot of a node would stop its guests.
-    return careful.terms(given if reboots and guests else given | {"reboot": "never"})
+    names = [target.name for target in targets]
+    return careful.by_hand(names, select, policy, reboots=reboots and bool(guests))  # a node's would stop its guests
 
 
 def _distinct(guests: list[dict[str, Any]], field: str) -> list[Any]:
@@ -136,6 +143,7 @@ def _why_not(left_out: dict[str, Any]) -> str:
 def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
     """Print what is peculiar to this plan; before a question, also the updates and whether a reboot may follow."""
     lines = [*(plan_words.outline(plan) if asks else ()), *plan_words.exceptions(plan)]
+    lines += suspect_prompt.how_to_install(plan)
     if target.guest is None:
         lines.append(f"To move the guests away and reboot a node, use 'nanny-ops node patch {target.name}'.")
     print_lines(lines, err=True)
@@ -145,12 +153,14 @@ def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
 def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:
     """Print each step until the rollout ends or stops, and return its targets."""
     shown: dict[tuple[str, str | None], str] = {}
-    later = f"'nanny-ops rollout show {shortened(rollout_id)} --watch' follows it"
+    later = f"'nanny-ops report {shortened(rollout_id)}' shows how it goes on"
     try:
         for _ in client.watch("orders", rollout_id):
             state = client.rollout(rollout_id).state
             for target in client.rollout_targets(rollout_id, count):
-                line = {"running": doing[target.step], "pending": target.reason}.get(target.state, "")
+                is_check = target.step == "patch" and target.orders.get("check", "") == target.orders.get("patch")
+                running = CHECKING if is_check else doing[target.step]
+                line = {"running": running, "pending": target.reason}.get(target.state, "")
                 if line and line != shown.get((target.target, target.node)):
                     typer.echo(printable(f"{target.name}: {line}" if count > 1 else line), err=True)
                     shown[target.target, target.node] = line
@@ -176,7 +186,12 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
         show_one(rows[0], as_json=True)
     else:
         show(rows, {}, as_json=True)
-    return max(_code(one, order) or _code_by_verdict(one, fail_on) for one, order in results)
+    return max(_worst_code(one, order, fail_on) for one, order in results)
+
+
+def _worst_code(ended: RolloutTarget, order: PatchOperation | None, fail_on: str) -> int:
+    code = _code(ended, order)
+    return max(code, _code_by_verdict(ended, fail_on)) if ended.state == "succeeded" else code
 
 
 def _code_by_verdict(ended: RolloutTarget, fail_on: str) -> int:
@@ -206,7 +221,7 @@ def _ending(label: str, ended: RolloutTarget, order: PatchOperation | None) -> p
 
 def _code(ended: RolloutTarget, order: PatchOperation | None) -> int:
     if ended.state == "succeeded":
-        return exit_codes.DONE
+        return patch_wait.PARTIAL if order is not None and patch_wait.has_failed_updates(order) else exit_codes.DONE
     if ended.outcome is None or ended.outcome in GOOD:  # it was skipped, or stopped between two steps
         return patch_wait.NOT_STARTED if order is None else patch_wait.UNKNOWN
     if order is not None and ended.step == "patch" and order.outcome == ended.outcome:

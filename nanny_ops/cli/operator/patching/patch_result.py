@@ -89,11 +89,16 @@ def _done(order: PatchOperation) -> str:
     if order.release_upgrade is not None:
         verb = "upgraded to" if order.outcome == Outcome.OK else "already runs"
         return f"{verb} Debian {order.release_upgrade.to}"
+    if order.report is not None and (failed := order.report.failed_updates()):
+        failure = f"the update of {first_of(failed, NAMED)} failed"
+        return f"{failure}; the rest was patched" if order.outcome == Outcome.OK else failure
     nothing = "no package has an update" if _has_more_than_packages(order) else "nothing to update"
     if order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
         nothing = "no update in the repositories that it has"
     elif order.report is not None and order.report.cautions_of(LEFT_FOR_NODE):
         nothing = "no update can be installed"
+    elif order.report is not None and any(package.why == "exception" for package in order.report.left):
+        nothing = "no update but what is held"
     if order.mode == "apply":
         return "patched" if order.outcome == Outcome.OK else nothing
     if not packages:

@@ -7,6 +7,7 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.operator.patching.patch_view import follow
@@ -33,6 +34,7 @@ Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapsh
 
 
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
+INCLUDE_HELD_HELP = "Install this suspect although a schedule holds it; repeatable."
 IMAGES_HELP = "Also update the images of Docker Compose projects."
 UPDATERS_HELP = "Also run the updaters of applications, such as community-scripts' update."
 OUTSIDE_DATA_HELP = "Update this project or application despite data outside the snapshot; no rollback then."
@@ -86,6 +88,9 @@ class RawOptions:
     exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=TARGETS_PANEL)] = None
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
+    include_held: Annotated[
+        Words, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=METHOD_PANEL)
+    ] = None
     only: Annotated[
         Words, typer.Option(help="Only these packages; repeatable or comma-separated.", rich_help_panel=METHOD_PANEL)
     ] = None
@@ -273,6 +278,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "mode": "apply" if typed.apply else "dry-run",
         "exclude": patch_choice.split_values(typed.exclude),
         "only": patch_choice.split_values(typed.only),
+        **patch_choice.included(typed.include_held),
         "cves": patch_choice.split_values(typed.cve),
         "restart_except": patch_choice.split_values(typed.restart_except),
         "update_images": typed.images,
@@ -320,6 +326,7 @@ def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
         agent_id, vmid = resolve_target(client, agent, guest)
+        guest_as_package.check(client, order["exclude"], is_quiet=typed.quiet)
         if not typed.quiet:
             warn(*_forecast(client, agent_id, vmid, order))
         operation = client.place_patch({"agent_id": agent_id, "vmid": vmid, **order}, key=str(uuid.uuid4()))
@@ -353,6 +360,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     """Place a batch; the exit code is 4 if no target matches."""
     agent, as_json = typed.agent, typed.as_json
     with connect() as client:
+        guest_as_package.check(client, body["order"]["exclude"], is_selection=True, is_quiet=typed.quiet)
         if typed.guest:
             body["select"] = {"vmids": _vmids(client, agent, patch_choice.split_values(typed.guest))}
         if agent:

@@ -13,6 +13,7 @@ from nanny_ops.cli.terminal.exit_code import DONE, INTERRUPTED, NOTHING_FITS
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
+from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_batch import PatchBatch
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -72,7 +73,9 @@ class Waiter:
                 batch = self.client.batch(batch.id)
             for item in batch.targets:
                 outcome, key = item.outcome or "unknown", item.operation_id
-                code = code_of(self.client.patch(key)) if outcome == "expired" else CODES.get(outcome, FAILED)
+                has_left_some = item.verdict and item.verdict.reason("images_left", "application_not_updated")
+                needs_order = outcome == "expired" or has_left_some
+                code = code_of(self.client.patch(key)) if needs_order else CODES.get(outcome, FAILED)
                 code = code or code_by_verdict(item.verdict, self.fail_on)
                 codes.append(
                     self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})", item.verdict)
@@ -96,7 +99,14 @@ class Waiter:
 
 def code_of(ended: PatchOperation) -> int:
     """Return the exit code of an order; one that expired after its start may have changed its target."""
+    if has_failed_updates(ended):
+        return PARTIAL
     return UNKNOWN if ended.outcome == "expired" and ended.started_at else CODES.get(ended.outcome or "unknown", FAILED)
+
+
+def has_failed_updates(ended: PatchOperation) -> bool:
+    """Return whether an order has a good outcome, although the update of an image or an application has failed."""
+    return ended.outcome in GOOD and ended.report is not None and bool(ended.report.failed_updates())
 
 
 def code_by_verdict(verdict: TargetVerdict | None, fail_on: str) -> int:

@@ -1,5 +1,6 @@
-"""The offer of a patch by hand to leave out what has broken a target before."""
+"""What a patch by hand says of suspects: how to install those that are held, and an offer to leave out the others."""
 
+import shlex
 import sys
 
 from nanny_ops.cli.terminal import prompt
@@ -18,6 +19,12 @@ def to_leave_out(plan: RolloutPlan) -> list[str]:
         words = "are suspected of a failed patch. Leave them out?"
     question = printable(f"{plan_words.join(suspects.values())} {words}")
     return list(suspects) if prompt.confirm(question, default=True) else []
+
+
+def how_to_install(plan: RolloutPlan) -> list[str]:
+    """Return a line with the option that installs the suspects which a plan leaves; none if it leaves none."""
+    names = ",".join(plan.held_suspects())
+    return [f"To try what is held back, add --include-held {shlex.quote(names)}."] if names else []
 
 
 def is_attended() -> bool:

@@ -32,7 +32,7 @@ from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
-from nanny_ops.protocol.rollout import PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.rollout import PlannedTarget, Ring, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 
@@ -149,6 +149,7 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
         given = careful.protected(given, restart_services=args.careful)
     # msgspec leaves plain defaults to the class, and the action would then show the policy without them.
     policy = replace(convert(given, PatchTerms))
+    is_single = len(targets) == 1 and not args.window and args.when.lower() == "now"
     return RolloutRequest(
         policy=policy,
         reboot="never"
@@ -159,6 +160,7 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
         if args.reboot
         else "never",
         select=_select(targets),
+        rings=[Ring(**careful.ring_by_hand(1))] if is_single else [],
         window=args.window or "",
         team_id=targets[0].team_id,
     )
@@ -284,6 +286,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
     )
     is_bare = all(item.protection == "none" for item in _planned(plan))
     warning = f"{careful.NO_PROTECTION} " if is_bare else ""
+    halt = "" if request.is_by_hand else "; the first failure halts the rollout"
     yield dry_run
     yield Action(
         kind="patch_apply",
@@ -293,7 +296,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
         risk="medium" if targets[0].vmid and request.reboot == "never" else "high",
         requires_approval=True,
         rollback="A guest whose patch fails returns to its snapshot, if it has one." if targets[0].vmid else "None.",
-        success_metric="Each patch ends as ok or nothing_to_do; the first failure halts the rollout.",
+        success_metric=f"Each patch ends as ok or nothing_to_do{halt}.",
         depends_on=[dry_run.step_id],
         team_id=request.team_id,
         tool="patch_targets",
@@ -359,6 +362,8 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
             prepared.order.request["plan_hash"] = prepared.plan.digest()
         result = rollout_kind.create(view.tx, prepared, view.now).id
         message = f"Created the rollout. See 'nanny-ops rollout show {result}'."
+        if request.is_by_hand:
+            message = f"Started the patch. See 'nanny-ops report {result}'."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[result])
 
 

@@ -17,7 +17,7 @@ def of(held_back: HeldBack, status: Upkeep | None) -> list[Version]:
     if status is None or not held_back.suspects:
         return []
     place = (status.scope, status.target)
-    own = held_back.of(place).search.held
+    own = held_back.on(place, held_back.of(place).search.held)
     found: list[Version] = []
     for item in application_status.of(status):
         name, known = as_package(item.updater.name), item.status

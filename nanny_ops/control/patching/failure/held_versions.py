@@ -4,13 +4,14 @@ A target leaves its own suspects. The others leave a version that is blamed, or 
 some target runs it well. A newer version is never held back.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
@@ -20,8 +21,9 @@ from nanny_ops.protocol.text.clock import EPOCH
 class HeldBack:
     """The failure histories of a team, and what follows from them for each target."""
 
-    def __init__(self, tx: Tx, team_id: str) -> None:
-        """Read them; that is one query for a team without any."""
+    def __init__(self, tx: Tx, team_id: str, included: Collection[str] = ()) -> None:
+        """Read them; that is one query for a team without any. The packages ``included`` are held back nowhere."""
+        self.included = included
         self.histories = failure_history.of_team(tx, team_id)
         broke: dict[Version, list[FailureHistory]] = {}
         for item in self.histories.values():
@@ -52,6 +54,7 @@ class HeldBack:
             version: [own.name] if version in held else [item.name for item in self._shared[version]]
             for version in versions
             if version in held or (version in self._shared and version not in searched)
+            if not first_match(version[0], self.included)
         }
 
 

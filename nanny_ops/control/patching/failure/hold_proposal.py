@@ -9,7 +9,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, held_suspects
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store, patch_store
 from nanny_ops.control.support.name_list import join_names
@@ -77,7 +77,15 @@ def warnings(tx: Tx, team_id: str, terms: PatchTerms, now: datetime) -> dict[tup
         {(item.package, item.version): item for item in find(tx, [team_id], now)} if terms.mode == "apply" else {}
     )
     named: dict[tuple[str, str], dict[str, list[str]]] = {}
+    held = {
+        (target.agent.id, target.target, suspect.package)
+        for suspect in held_suspects.of_teams(tx, [team_id] if proposals else [])
+        for target in suspect.targets.values()
+        if target.agent is not None
+    }
     for row in offered_store.rolled_back(tx, [team_id], now - RECENT) if proposals else ():
+        if (row.agent_id, row.target, row.name) in held or first_match(row.name, terms.include_held):
+            continue
         chosen = (not terms.only or row.name in terms.only) and not first_match(row.name, terms.exclude)
         if chosen and (row.security or not terms.security_only) and (item := proposals.get((row.name, row.version))):
             of_target = named.setdefault((row.agent_id, row.target), {})

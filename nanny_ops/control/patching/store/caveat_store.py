@@ -16,6 +16,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED
 CAUSE = operations.c.result["unprotected"].as_string()
 #: The same for what a successful patch has lost.
 LOST = operations.c.result["lost"].as_string()
+#: The same for the images and applications whose update has failed.
+NOT_UPDATED = operations.c.result["not_updated"].as_string()
 
 
 def has_passed_in_rollout() -> ColumnElement[bool]:
@@ -40,8 +42,24 @@ def of_parents(tx: Tx, parent_ids: Collection[str], mark: ColumnElement[str] = C
     return found
 
 
+def _is_still_not_updated() -> ColumnElement[bool]:
+    """Return the condition for a failed update of an image or an application that no later patch has tried again."""
+    later = operations.alias()
+    same = [later.c[name] == operations.c[name] for name in ("team_id", "kind", "agent_id", "target")]
+    for option in ("update_images", "run_updaters"):
+        was_asked = operations.c.request[option].as_boolean().is_not(None)
+        same.append(~was_asked | later.c.request[option].as_boolean().is_not(None))
+    again = select(later.c.id).where(
+        *same,
+        later.c.created_at > operations.c.created_at,
+        later.c.status == "completed",
+        later.c.request["mode"].as_string() == "apply",
+    )
+    return NOT_UPDATED.is_not(None) & ~again.correlate(operations).exists()
+
+
 def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> list[StoredOrder]:
-    """Return recent completed patches that left their target degraded or unknown, then those without protection.
+    """Return recent completed patches that left their target degraded or unknown, then those with other caveats.
 
     One of unknown health is left out once its rollout or a later patch has passed a check of its services.
     """
@@ -58,6 +76,6 @@ def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> lis
     is_settled = (operations.c.verdict["level"].as_string() == "unknown") & checked.correlate(operations).exists()
     is_down = operations.c.verdict["level"].as_string().in_(DOWN) & ~is_settled & ~has_passed_in_rollout()
     chosen = operations.c.team_id.in_(teams), operations.c.status == "completed", operations.c.finished_at >= since
-    query = select(operations).where(*chosen, is_down | CAUSE.is_not(None))
+    query = select(operations).where(*chosen, is_down | CAUSE.is_not(None) | _is_still_not_updated())
     query = query.order_by(is_down.desc(), operations.c.finished_at.desc()).limit(limit)
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(query)]

@@ -199,8 +199,8 @@ def test_without_a_schedule_nothing_is_held_and_a_hold_is_proposed(
     ("is_attended", "options", "typed", "rollbacks"),
     [(True, [], "\ny\n", 1), (True, [], "n\ny\n", 2), (True, ["--yes"], "", 2), (False, [], "y\n", 2)],
 )
-def test_only_a_person_at_a_terminal_is_asked_to_leave_the_suspect_out(
-    held: PackagedFleet,
+def test_only_a_person_at_a_terminal_is_asked_to_leave_out_a_suspect_that_is_not_held(
+    sim: PackagedFleet,
     cli: Cli,
     monkeypatch: pytest.MonkeyPatch,
     is_attended: bool,
@@ -208,12 +208,73 @@ def test_only_a_person_at_a_terminal_is_asked_to_leave_the_suspect_out(
     typed: str,
     rollbacks: int,
 ) -> None:
+    cli("patch", "shop", "--no-wait", "--yes")
+    sim.run(900)
     monkeypatch.setattr(suspect_prompt, "is_attended", lambda: is_attended)
     done = cli("patch", "shop", "--no-wait", *options, typed=typed)
     assert done.exit_code == 0, (done.output, done.exception)
     assert ("cart 2 is suspected of a failed patch. Leave it out?" in done.output) == (is_attended and not options)
+    sim.run(1800)
+    assert len(sim.guests["shop"].rollbacks) == rollbacks
+
+
+def test_a_patch_by_hand_leaves_what_is_held_unless_it_is_named(held: PackagedFleet, cli: Cli) -> None:
+    done = cli("patch", "shop", "--no-wait", "--yes")
+    assert "--include-held cart" in done.output
+    assert "It would get" not in done.output
     held.run(1800)
-    assert len(held.guests["shop"].rollbacks) == rollbacks
+    assert held.pending()["shop"] == ["cart"]
+    assert len(held.guests["shop"].rollbacks) == 1
+    held.guests["shop"].broken_by.clear()
+    cli("patch", "shop", "--no-wait", "--yes", "--include-held", "cart")
+    held.run(1800)
+    assert "shop" not in held.pending()
+
+
+def test_a_patch_by_hand_installs_a_newer_version_that_no_check_has_seen(held: PackagedFleet, cli: Cli) -> None:
+    held.publish("cart")
+    cli("patch", "shop", "--no-wait", "--yes")
+    held.run(1800)
+    assert "shop" not in held.pending()
+
+
+@pytest.mark.parametrize(
+    ("path", "body"),
+    [
+        ("/api/patches", {"agent_id": "pve1", "vmid": 100, "mode": "apply"}),
+        ("/api/patches", {"agent_id": "pve1", "vmid": 100, "mode": "apply", "only": ["cart"]}),
+        ("/api/patch-batches", {"order": {"mode": "apply"}, "select": {"names": ["shop"]}}),
+        ("/api/rollouts", {"policy": {"mode": "apply"}, "select": {"names": ["shop"]}}),
+    ],
+)
+def test_no_request_installs_what_is_held(
+    held: PackagedFleet, fleet: TestClient, path: str, body: dict[str, Any]
+) -> None:
+    before = len(held.guests["shop"].restarts)
+    fleet.post(path, json=body).raise_for_status()
+    held.run(1800)
+    assert len(held.guests["shop"].rollbacks) == 1
+    assert "cart" in held.pending()["shop"]
+    assert len(held.guests["shop"].restarts) == before + ("only" not in body)
+
+
+def test_the_hold_of_a_user_cannot_be_included(held: PackagedFleet, fleet: TestClient) -> None:
+    fleet.post(HOLDS, json={"package": "cart", "reason": "Mine."}).raise_for_status()
+    order = {"agent_id": "pve1", "vmid": 100, "mode": "apply", "include_held": ["cart"]}
+    assert fleet.post("/api/patches", json=order).status_code == 409
+
+
+def test_the_page_of_a_patch_has_an_empty_box_for_what_is_held(
+    held: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    form = page_of(fleet, "shop") + "/patch"
+    page = console.get(f"{form}?exclude=cart").text
+    assert re.search('name="include_held" value="cart"(?! checked)', page)
+    assert 'name="exclude"' not in page
+    submit(console, form, form, include_held="cart")
+    held.run(1800)
+    assert len(held.guests["shop"].rollbacks) == 2
+    assert fleet.get("/api/rollouts?name=shop").json()["items"][0]["state"] == "completed"
 
 
 @pytest.mark.parametrize("after_failure", ["wait", "continue"])

@@ -1,0 +1,82 @@
+"""What the end of an order means where a rollout or a node maintenance has placed it, and may go on from it."""
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import health, step_end
+from nanny_ops.protocol.logic.step_end import Next, StepEnd
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
+from nanny_ops.protocol.patch_report import restored
+
+#: The ends of the orders that a rollout or a node maintenance places.
+KINDS = frozenset({"patch.ended", "reboot.ended", "rollback.ended", "drain.ended"})
+#: Ends after which a rollout checks the guest or rolls it back, where it can; otherwise the target has failed.
+_DOUBTFUL = frozenset({StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED})
+
+
+def parent_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
+    """Return the rollout or node maintenance that has placed an order, if any."""
+    return order_store.find(tx, order.parent_id) if order.parent_id else None
+
+
+def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order has ended so that its parent repeats or checks it, and then tells the result."""
+    parent = parent_of(tx, order)
+    if parent is not None and parent.kind == "maintenance":
+        return _is_repeated(order)
+    if parent is None or parent.kind != "rollout":
+        return False
+    target = _target(tx, order)
+    if target is not None and target.state == "failed" and target.order_id == order.id:
+        return False
+    end = patch_verdict.end_of(tx, order)
+    if end in _DOUBTFUL:
+        return True
+    # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
+    is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
+    if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
+        return True
+    return step_end.follows(end) in {Next.FOLLOW, Next.RETRY, Next.AWAIT_LOCK}
+
+
+def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order has found its guest broken, and its rollout rolls the guest back for that."""
+    target = _target(tx, order)
+    if target is None or target.orders.failed_check != order.id:
+        return False
+    return target.orders.rollback != order.id
+
+
+def is_undecided(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether the answers above may change, since its rollout has yet to evaluate an order."""
+    target = _target(tx, order)
+    if target is None or target.state != "running" or target.order_id != order.id:
+        return False
+    parent = parent_of(tx, order)
+    if parent is None or parent.status not in OPEN:
+        return False
+    end = patch_verdict.end_of(tx, order)
+    if order.kind == "reboot" or order.request.get("dry_run_probes"):
+        return end in _DOUBTFUL or order.outcome not in GOOD
+    return end in _DOUBTFUL
+
+
+def _target(tx: Tx, order: StoredOrder) -> Target | None:
+    return rollout_store.target_of_order(tx, order.parent_id, order.target, order.id) if order.parent_id else None
+
+
+def _is_repeated(step: StoredOrder) -> bool:
+    """Return whether a node maintenance orders a step again; once it has waited too long, its halt is an event."""
+    never_started = step.outcome == Outcome.EXPIRED and step.started_at is None
+    has_not_started_guests = step.spec.action == "start" and step.outcome not in GOOD
+    return step.outcome == Outcome.BLOCKED or never_started or has_not_started_guests
+
+
+def _is_healthy(tx: Tx, check: StoredOrder) -> bool:
+    report = restored(patch_store.report_of(tx, check.id) or {})
+    return health.compare(report.probes, (), report.service_changes, report.watch).state == "as_before"
