@@ -22,7 +22,7 @@ from pathlib import Path
 from benchmarks._figures import Figure, show
 from benchmarks._verdicts.clone_night import with_clones
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
-from benchmarks._verdicts.scenario import SERVER_SETS, SETS, UPGRADE_SETS, Scenario, load_all
+from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, SERVER_SETS, SETS, UPGRADE_SETS, Scenario, load_all
 from benchmarks._verdicts.site import run_apart, site
 from benchmarks._verdicts.sweep import with_compared_profiles
 from benchmarks._verdicts.trial import Guest, Result, Trial, play
@@ -34,6 +34,8 @@ from nanny_ops.lab.images.image import cache_dir
 
 #: The snapshot, and the update with its restarts. All other time counts as added, except that in the agent's queue.
 WORK = ("protect", "script")
+#: The percentage of a set's harmful updates that must be rolled back or flagged; 90 for a set that is not named.
+GOALS = dict.fromkeys(SERVER_SETS, 75) | dict.fromkeys(SELF_HOSTED_SETS, 80)
 
 
 def figures(trials: list[Trial]) -> list[Figure]:
@@ -65,7 +67,9 @@ def _healthy(name: str, trials: list[Trial]) -> list[Figure]:
     return [
         Figure(f"{name}: healthy, rolled back", count["rolled back"], unit, 0),
         Figure(f"{name}: healthy, harmed", count["harmed"], unit, 0),
-        Figure(f"{name}: healthy, falsely flagged", count["false alarm"], unit),
+        Figure(
+            f"{name}: healthy, falsely flagged", count["false alarm"], unit, 0 if name in SELF_HOSTED_SETS else None
+        ),
     ]
 
 
@@ -77,7 +81,7 @@ def _harmful(name: str, trials: list[Trial]) -> list[Figure]:
     explained = sum(trial.is_explained for trial in trials)
     left = [trial.left == [trial.scenario.guilty] for trial in trials if trial.left is not None]
     found = 100 * (count["rolled back"] + count["caught"]) / len(trials)
-    goal = 75 if name in SERVER_SETS else 90
+    goal = GOALS.get(name, 90)
     return [
         Figure(f"{name}: broken, rolled back", count["rolled back"], unit),
         Figure(f"{name}: broken, flagged", count["caught"], unit),

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, cast, get_args
 
+from benchmarks._verdicts.self_hosted_image import self_hosted_image
 from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
 from benchmarks._verdicts.upgrade_image import upgrade_image
 from nanny_ops.lab.guests.docker_image import docker_image
@@ -17,11 +18,13 @@ FOLDER = Path(__file__).parent
 SERVER_SETS = ("real", "real-unseen", "sweep")
 #: The sets whose guests are upgraded from Debian 12 to 13.
 UPGRADE_SETS = ("upgrades", "upgrades-unseen")
-SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS, *UPGRADE_SETS)
+#: The sets whose guests run one real application in /opt.
+SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
+SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS)
 #: The Debians of the sweep.
 SUITES = {12: "bookworm", 13: "trixie"}
 FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
-VALUES = {"guilty", "cause", "settle", "projects", "packages", "later"}
+VALUES = {"guilty", "cause", "settle", "projects", "packages", "later", "guest"}
 #: When the admin of an upgrade acts: before it, by a script that it runs, while it waits, or after it.
 Stage = Literal["before", "prepared", "waiting", "afterwards"]
 
@@ -61,6 +64,8 @@ class Scenario:
     #: Of an upgrade: the guest's packages, and those that its admin installs on Debian 13.
     packages: tuple[str, ...] = ()
     later: tuple[str, ...] = ()
+    #: In the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
+    guest: str = ""
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
@@ -70,6 +75,8 @@ class Scenario:
             return docker_image(cache)
         if self.set in UPGRADE_SETS:
             return upgrade_image(cache, self.name, self.packages, self.later)
+        if self.set in SELF_HOSTED_SETS:
+            return self_hosted_image(cache)
         if self.wordpress:
             return wordpress_image(cache)
         if self.set in SERVER_SETS:
@@ -82,11 +89,14 @@ class Scenario:
         files = [FOLDER / "guest.sh"]
         if self.has_docker:
             files.append(FOLDER / "docker.sh")
-        if self.set in (*SERVER_SETS, *UPGRADE_SETS):
+        if self.set in (*SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
             files.append(FOLDER / "servers.sh")
         if self.set in UPGRADE_SETS:
             files.append(FOLDER / "upgrades.sh")
         variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
+        if self.guest:
+            files += [FOLDER / "self-hosted.sh", self.file.parent / f"guests/{self.guest}.sh"]
+            variables += f"application={self.guest}\n"
         if self.projects:
             files += [FOLDER / "projects.sh", *(FOLDER / f"projects/{name}.sh" for name in self.projects)]
             variables += f"projects='{' '.join(self.projects)}'\n"
@@ -122,7 +132,9 @@ class Scenario:
     @property
     def names(self) -> frozenset[str]:
         """Return the words that select it."""
-        sets = {self.set, self.set.removesuffix("-unseen")}
+        sets = {self.set}
+        if self.set not in SELF_HOSTED_SETS:  # whoever corrects the product with the one must not see the other
+            sets.add(self.set.removesuffix("-unseen"))
         own = {self.name, self.file.stem} if self.has_docker else {self.name}
         return frozenset({*own, *sets, "harmful" if self.harmful else "healthy"})
 
@@ -154,6 +166,7 @@ def load(file: Path) -> Scenario:
         projects=tuple(values["projects"].split(",")) if "projects" in values else (),
         packages=tuple(values.get("packages", "").split()),
         later=tuple(values.get("later", "").split()),
+        guest=values.get("guest", ""),
         **options,
     )
 

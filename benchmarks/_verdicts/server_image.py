@@ -63,15 +63,16 @@ rm -f /usr/sbin/policy-rc.d /etc/apt/sources.list /var/lib/apt/lists/*_* /var/ca
 
 def wordpress_image(cache: Path) -> Path:
     """Return the directory of a Debian 12 with WordPress, building it on first use. Raises MachineError."""
-    return _image(cache, "wordpress", SUITE, WORDPRESS)
+    return package_image(cache, "wordpress", SUITE, WORDPRESS)
 
 
 def server_image(cache: Path, suite: str = SUITE) -> Path:
     """Return the directory of a Debian with all server packages, building it on first use. Raises MachineError."""
-    return _image(cache, "servers", suite, SERVERS)
+    return package_image(cache, "servers", suite, SERVERS)
 
 
-def _image(cache: Path, name: str, suite: str, packages: tuple[str, ...]) -> Path:
+def package_image(cache: Path, name: str, suite: str, packages: tuple[str, ...]) -> Path:
+    """Return the directory of a Debian with these words of ``apt-get install``. Raises MachineError."""
     base = machine_image(cache, suite)
     recipe = hashlib.sha256(f"{base.name}\n{sorted(packages)}\n{INSTALL}".encode()).hexdigest()[:12]
     return made_once(cache / f"{name}-{suite}-{recipe}", lambda root: _build(base, root, suite, packages))

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from benchmarks._verdicts.scenario import Scenario, load, load_all
+from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load_all
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
 from benchmarks._verdicts.trial import Trial
@@ -22,6 +22,18 @@ def test_the_manual_names_only_scenarios_and_sets_that_exist() -> None:
     named = {word for words in commands for word in words if not word.startswith("--")}
     assert named
     assert named <= names
+
+
+def test_the_name_self_hosted_selects_no_unseen_guest() -> None:
+    assert {one.set for one in load_all() if "self-hosted" in one.names} == {"self-hosted"}
+
+
+@pytest.mark.parametrize("name", SELF_HOSTED_SETS)
+def test_each_self_hosted_guest_has_a_healthy_and_a_harmful_update(name: str) -> None:
+    guests = sorted(file.stem for file in (ROOT / "benchmarks/_verdicts" / name / "guests").glob("*.sh"))
+    updates = sorted((one.guest, one.harmful) for one in load_all() if one.set == name)
+    assert guests
+    assert updates == [(guest, harmful) for guest in guests for harmful in (False, True)]
 
 
 @pytest.mark.parametrize(
