@@ -333,3 +333,9 @@ def test_one_of_two_nodes_may_cost_quorum_only_without_ha(
     result = stage.execute()
     assert result.outcome == ("blocked" if reason else "ok")
     assert reason in result.reason
+
+
+def test_a_reboot_by_hand_is_stored_as_earlier_releases_seal_it(tmp_path: Path) -> None:
+    assert "after_patch" not in (Stage(tmp_path / "by-hand").directory / "order.json").read_text()
+    after_patch = Stage(tmp_path / "patched", job=replace(GUEST, after_patch=True))
+    assert job_store.read_order(after_patch.directory) == after_patch.job
