@@ -13,12 +13,14 @@ from nanny_ops.client.lazy_module import LazyModule
 from nanny_ops.client.response import decode_list
 
 if TYPE_CHECKING:
+    from nanny_ops.protocol import exclusion as wire_exclusion
     from nanny_ops.protocol import installed as wire_installed
     from nanny_ops.protocol import overview as wire
     from nanny_ops.protocol.views import image as wire_image
 else:
     wire_image = LazyModule("nanny_ops.protocol.views.image")
     wire = LazyModule("nanny_ops.protocol.overview")
+    wire_exclusion = LazyModule("nanny_ops.protocol.exclusion")
     wire_installed = LazyModule("nanny_ops.protocol.installed")
 
 InventoryNoun = Literal["clusters", "nodes", "guests", "storages", "tasks"]
@@ -71,6 +73,17 @@ class FleetCalls(Calls):
     def inventory_item(self, noun: InventoryNoun, key: str) -> dict[str, Any]:
         """Show one inventory item with everything reported about it. Raises NotFound."""
         return self._object("GET", f"/api/proxmox/{noun}/{segment(key)}", "id")
+
+    def exclude_guest(self, guest_id: str, reason: str = "", expires_at: str = "") -> wire_exclusion.GuestExclusion:
+        """Leave a guest alone, until a time in ISO 8601 or for good. Raises NotFound, Forbidden, ValidationFailed."""
+        body = {"reason": reason, "expires_at": expires_at}
+        answer = self._send("PUT", f"/api/proxmox/guests/{segment(guest_id)}/exclusion", body=body, repeatable=True)
+        return self._record(wire_exclusion.GuestExclusion, self._json(answer))
+
+    def include_guest(self, guest_id: str) -> wire_exclusion.GuestExclusion:
+        """End the exclusion of a guest; its tag no-patch still counts. Raises NotFound, Forbidden."""
+        answer = self._send("DELETE", f"/api/proxmox/guests/{segment(guest_id)}/exclusion", repeatable=True)
+        return self._record(wire_exclusion.GuestExclusion, self._json(answer))
 
     def usage_history(
         self, noun: InventoryNoun, key: str, resolution: str = "", since: str = "", until: str = ""

@@ -79,6 +79,7 @@ from nanny_ops.control.orders.api import realtime as realtime_api
 from nanny_ops.control.orders.pages import order as order_pages
 from nanny_ops.control.patching.api import agent_update as agent_update_api
 from nanny_ops.control.patching.api import batch as batch_api
+from nanny_ops.control.patching.api import exclusion as exclusion_api
 from nanny_ops.control.patching.api import hold as hold_api
 from nanny_ops.control.patching.api import package as package_api
 from nanny_ops.control.patching.api import patch as patch_api
@@ -87,6 +88,7 @@ from nanny_ops.control.patching.api import reboot as reboot_api
 from nanny_ops.control.patching.api import result as result_api
 from nanny_ops.control.patching.pages import batch as batch_pages
 from nanny_ops.control.patching.pages import cve as cve_fix_pages
+from nanny_ops.control.patching.pages import exclusion as exclusion_pages
 from nanny_ops.control.patching.pages import guest as guest_patch_pages
 from nanny_ops.control.patching.pages import hold as hold_pages
 from nanny_ops.control.patching.pages import package as package_pages
@@ -181,6 +183,7 @@ ROUTERS = (
     release_api.router,
     agent_update_api.router,
     hold_api.router,
+    exclusion_api.router,
     cve_api.router,
     cve_report_api.router,
     feed_api.router,
@@ -217,6 +220,7 @@ ROUTERS = (
     guest_patch_pages.router,
     cve_fix_pages.router,
     hold_pages.router,
+    exclusion_pages.router,
     package_pages.router,
     advisory_pages.router,
     snapshot_pages.router,

@@ -7,11 +7,17 @@ from nanny_ops.protocol.text.plural import first_of
 
 #: Empty for a guest that nanny-ops patches. ``own_tools``: an appliance, or a system without a patch script.
 #: ``new_image``: a container from an OCI image. ``no_guest_agent``: a virtual machine whose system is not known.
-KeptBy = Literal["", "own_tools", "new_image", "no_guest_agent"]
+#: ``admin``: a guest that an admin has excluded; unlike those of the others, its updates are known.
+KeptBy = Literal["", "admin", "own_tools", "new_image", "no_guest_agent"]
 
 LABEL = "Left alone"
 #: The remark after the names of such guests, in the order of the line.
-REMARKS = {"own_tools": "own updater", "new_image": "updated by a new image", "no_guest_agent": "no guest agent"}
+REMARKS = {
+    "admin": "excluded",
+    "own_tools": "own updater",
+    "new_image": "updated by a new image",
+    "no_guest_agent": "no guest agent",
+}
 ADD_GUEST_AGENT = "To have a Linux VM patched, install qemu-guest-agent in it and enable the option QEMU Guest Agent."
 #: Guests of one kind that the line names.
 NAMED = 7

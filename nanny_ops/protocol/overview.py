@@ -1,6 +1,6 @@
 """The overview of a fleet, as the console's first page shows it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,3 +38,5 @@ class FleetOverview:
     next_runs: list[NextRun]
     #: The guests that nanny-ops leaves alone, with what keeps them current, as one line.
     left_alone: str = ""
+    #: The names of the paused schedules; one whose pause has an end also has a next run.
+    paused: list[str] = field(default_factory=list)

@@ -68,6 +68,18 @@ class ScheduleRun:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ScheduleChanges:
+    """What a new definition of a schedule alters; targets are given by their names."""
+
+    #: All of it in plain words; empty if it alters nothing.
+    lines: list[str]
+    added: list[str]
+    removed: list[str]
+    #: The targets that the old definition excluded and the new one selects.
+    no_longer_excluded: list[str]
+
+
+@dataclass(frozen=True, kw_only=True)
 class Schedule(ScheduleRequest):
     """A schedule; it is ``finished`` when its window will not open again. ``window`` is the window's name."""
 
@@ -99,6 +111,8 @@ class Schedule(ScheduleRequest):
     duration_seconds: int = 0
     #: Whether its window is open and has no run yet, as in the check of a schedule that would begin at once.
     starts_now: bool = False
+    #: Only in the answer to a request that replaces its definition, also a dry one.
+    changes: ScheduleChanges | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

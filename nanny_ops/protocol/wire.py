@@ -28,6 +28,7 @@ from nanny_ops.protocol.cve import AdvisoryFeed, Cve, CveAcceptance, CveAcceptan
 from nanny_ops.protocol.documents import corpus, generation, reference, synthetic
 from nanny_ops.protocol.documents.chat import ChatEvent, ChatReceipt, ChatRequest, ChatSession
 from nanny_ops.protocol.drain import DrainResult, DrainSpec
+from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion
 from nanny_ops.protocol.installed import InstalledSearch
 from nanny_ops.protocol.investigation import (
     ChatCompletion,
@@ -115,6 +116,7 @@ REQUESTS = (
     RolloutRequest,
     PlanApprovalRequest,
     ExceptionRequest,
+    ExclusionRequest,
     CveAcceptanceRequest,
     PlaybookRunRequest,
     PlayReportRequest,
@@ -211,6 +213,7 @@ ANSWERS = (
     RolloutPlan,
     RolloutTarget,
     PackageException,
+    GuestExclusion,
     Cve,
     CveFinding,
     CveTarget,

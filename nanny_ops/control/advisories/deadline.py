@@ -8,6 +8,7 @@ from nanny_ops.control.advisories.store import history_store
 from nanny_ops.control.advisories.store.exposure_store import Exposure
 from nanny_ops.control.advisories.store.history_store import EXPLOITED, Overdue
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.settings import Settings
 
 
@@ -31,6 +32,9 @@ def due_at(vuln: Exposure, days: Mapping[str, int]) -> datetime | None:
 
 
 def overdue(tx: Tx, person: Person, settings: Settings, now: datetime) -> list[Overdue]:
-    """Return the CVEs that are open after their deadline and not accepted, those with the oldest fix first."""
+    """Return the CVEs that are open after their deadline and not accepted, those with the oldest fix first.
+
+    A guest that an admin has excluded has no deadline.
+    """
     limits = {name: now - timedelta(days=number) for name, number in days_of(settings).items()}
-    return history_store.overdue(tx, person.teams, limits, now)
+    return history_store.overdue(tx, person.teams, limits, now, left_alone.excluded(tx, person.teams, now))

@@ -49,8 +49,8 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
     guests, hosts = [item for item in machines if item.vmid], [item for item in machines if item.is_node]
     storages, easing = _storages(view) if hosts else ({}, set())
     # These guests are nobody's to patch, so findings about their patches end.
-    left_alone = {item: "" for item in guests if view.upkeep[item].left_alone}
-    excluded = schedule_cover.excluded(view.tx, team_id)
+    left_alone = {item: "" for item in guests if view.upkeep[item].kept_by}
+    excluded = schedule_cover.excluded(view.tx, team_id, view.now)
     unpatched = left_alone | {item: "" for item in guests if item.id in excluded}
     unreadable = {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep}
     found: dict[FindingKind, Details] = {

@@ -144,7 +144,7 @@ def care_of(tx: Tx, entries: Sequence[Entry]) -> dict[str, Care]:
 
 def updates_of(found: Assessment) -> Updates:
     """Return the patch status of a guest or host as one keyword."""
-    if found.left_alone:
+    if found.kept_by:
         return "left_alone"
     return "security" if found.state == "pending" and found.waits.security else found.state
 

@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import series
+from nanny_ops.control.fleet import series, stored_exclusion
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
@@ -254,6 +254,9 @@ def guest_row(
     same = old if old is not None and old.kind == kind else None
     status = same.status if same is not None and report.status == "unknown" else report.status
     moved = same is not None and same.node != report.node
+    exclusion = None
+    if same is not None:
+        exclusion = stored_exclusion.after_report(same.exclusion, body, is_renamed=same.name != report.name)
     return Guest(
         id=old.id if old is not None else f"guest-{uuid.uuid4()}",
         team_id=place.team_id,
@@ -279,6 +282,7 @@ def guest_row(
         pool=report.pool if report.pool is not None else same.pool if same is not None else None,
         lock=report.lock if report.lock is not None else same.lock if same is not None else None,
         template=report.template if report.template is not None else same.template if same is not None else None,
+        exclusion=exclusion,
     )
 
 
@@ -307,6 +311,8 @@ def merge_guest_list(
     inventory_store.mark_guests(tx, [row.id for row in returned], gone_at=None)
     for guest in lost:
         fleet_installed.forget(tx, place.scope, f"{guest.kind}:{guest.vmid}")
+        if guest.exclusion is not None:
+            inventory_store.mark_guests(tx, [guest.id], exclusion=stored_exclusion.as_gone(guest.exclusion))
     first = scope.listed_at is None
     undescribed = listed - rows.keys() if first else listed.intersection(scope.undescribed) - rows.keys()
     row = replace(scope, listed_at=at, undescribed=sorted(undescribed))

@@ -1,23 +1,32 @@
-"""What keeps a guest current, if its package manager does not through nanny-ops. Only this module decides that.
+"""The guests that nanny-ops leaves alone, and which therefore need no attention. Only this module decides that.
 
-Such a guest gets no order unless a script is named, is never up to date, and needs no attention. The evidence is what
+One that it cannot patch gets no order unless a script is named, and is never up to date. The evidence is what
 Proxmox VE and the guest agent report, and what a job has found inside (``machine/procedure/appliance.py``).
+
+One that an admin has excluded, here or by its tag, is still checked for updates, but gets none.
 """
 
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_system
-from nanny_ops.control.fleet.store import evidence_store
+from nanny_ops.control.fleet.store import evidence_store, selection_store
 from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, Evidence
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.fleet.store.selection_store import GuestSummary, ListedGuest
+from nanny_ops.control.fleet.stored_exclusion import StoredExclusion
+from nanny_ops.control.support.validators import tags
 from nanny_ops.patch_scripts.distribution import named, script_for
+from nanny_ops.protocol.exclusion import TAG, Exclusion
 from nanny_ops.protocol.kept_by import ADD_GUEST_AGENT, KeptBy
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pve.guest import is_agent_enabled
+from nanny_ops.protocol.text.clock import parse_stamp
 
 #: The names of systems for people: by the ID in os-release, by Proxmox VE's ostype, and by what a job calls them.
 NAMES = {
@@ -93,6 +102,28 @@ def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, LeftAlone]:
         if not evidence.checked.get(NAMED_SCRIPT) and (answer := of(evidence)):
             found[key] = answer
     return found
+
+
+def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime) -> Exclusion | None:
+    """Return the exclusion that a guest has at a time; a host, given as None, has none."""
+    if guest is None:
+        return None
+    has_tag = TAG in guest.tags.lower() and TAG in tags(guest.tags)  # the first test is far cheaper
+    stored = StoredExclusion(**guest.exclusion) if guest.exclusion else None
+    if stored is None or (stored.expires_at and parse_stamp(stored.expires_at) <= now):
+        return Exclusion(has_tag=True) if has_tag else None
+    return Exclusion(
+        reason=stored.reason,
+        expires_at=stored.expires_at,
+        created_by=stored.created_by,
+        created_at=stored.created_at,
+        has_tag=has_tag,
+    )
+
+
+def excluded(tx: Tx, teams: Collection[str], now: datetime) -> set[str]:
+    """Return the ids of the teams' guests that have an exclusion."""
+    return {guest.id for guest in selection_store.maybe_excluded(tx, teams, TAG) if exclusion_of(guest, now)}
 
 
 def after_order(

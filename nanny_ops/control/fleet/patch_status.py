@@ -6,7 +6,7 @@ reads.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -21,6 +21,7 @@ from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.left_alone import LeftAlone
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key
+from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch_report import System
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
@@ -67,6 +68,7 @@ class _Lookup:
     tx: Tx
     #: The guests that are left alone, by scope and target.
     left_alone: Mapping[tuple[str, str], LeftAlone]
+    exclusions: Mapping[tuple[str, str], Exclusion]
     #: The support status of each distinct system, computed once.
     _ends: dict[System | None, EndOfLife] = field(default_factory=dict)
 
@@ -91,11 +93,15 @@ class Assessment(NamedTuple):
     old_qemu: bool = False
     #: What keeps a guest current that nanny-ops does not patch; nothing else is known of it then.
     left_alone: LeftAlone | None = None
+    #: Of a guest that an admin has excluded; its updates are known as those of any other.
+    exclusion: Exclusion | None = None
 
     @property
     def kept_by(self) -> KeptBy:
         """Return what keeps a guest current that is left alone; empty for other targets."""
-        return self.left_alone.kept_by if self.left_alone else ""
+        if self.left_alone:
+            return self.left_alone.kept_by
+        return "admin" if self.exclusion else ""
 
     @property
     def images(self) -> ImageCounts | None:
@@ -208,6 +214,8 @@ def _of_guest(found: Assessment) -> dict[str, Any]:
         beside["applications_pending"] = old
     if found.kept_by:
         beside["kept_by"] = found.kept_by
+    if found.exclusion:
+        beside["exclusion"] = asdict(found.exclusion)
     return {"state": found.state, **found.brief, **beside, "looked_at": stamp_optional(found.kept.looked_at)}
 
 
@@ -250,7 +258,8 @@ def _known(
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
     by_id = left_alone.of_guests(tx, [guest.id for guest in guests])
     by_key = {_key(guest): by_id[guest.id] for guest in guests if guest.id in by_id}
-    return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx, by_key)
+    exclusions = {_key(guest): found for guest in guests if (found := left_alone.exclusion_of(guest, now))}
+    return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx, by_key, exclusions)
 
 
 def unreported(tx: Tx, guests: Sequence[AnyGuest], now: datetime) -> set[str]:
@@ -272,9 +281,10 @@ def _key(target: Agent | AnyGuest) -> tuple[str, str]:
 
 def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessment:
     """Return the patch status of a target; ``unknown`` means that no agent reports it now."""
+    exclusion = known.exclusions.get(key)
     if alone := known.left_alone.get(key):
         blank = Upkeep(scope=key[0], target=key[1], team_id="", trouble=alone.reason)
-        return Assessment(blank, NONE_PENDING, "unknown", alone.reason, left_alone=alone)
+        return Assessment(blank, NONE_PENDING, "unknown", alone.reason, left_alone=alone, exclusion=exclusion)
     kept = known.upkeep.get(key)
     if kept is None:
         kept = Upkeep(scope=key[0], target=key[1], team_id="")
@@ -287,7 +297,10 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
-    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]), old_qemu.runs(known.tx, kept))
+    if exclusion is not None:
+        reason = f"It {exclusion.describe()}. {reason}".strip()
+    has_old_qemu = old_qemu.runs(known.tx, kept)
+    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]), has_old_qemu, exclusion=exclusion)
 
 
 def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:

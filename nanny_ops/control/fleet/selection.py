@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from fnmatch import fnmatchcase
 from functools import cache
 
@@ -16,6 +17,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NoScriptForTarget, ValidationFailed
+from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
 #: Maximum number of objects of one kind that are searched.
@@ -88,6 +90,14 @@ class SelectionResult:
     skipped: list[Skipped]
 
 
+@dataclass(frozen=True)
+class Patching:
+    """The patch for which targets are chosen, and when it begins."""
+
+    terms: PatchTerms
+    at: datetime
+
+
 def choose(
     tx: Tx,
     team_id: str,
@@ -95,6 +105,7 @@ def choose(
     unwanted: Select,
     *,
     start_stopped: bool,
+    patching: Patching | None = None,
     can_wait: bool = False,
     places: Collection[tuple[str, str]] | None = None,
     scopes: Collection[str] | None = None,
@@ -102,6 +113,7 @@ def choose(
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
     With ``can_wait``, a guest that is down only for a moment is a target too, as for a rollout, which waits for it.
+    With ``patching``, the guests that an admin has excluded are left out.
     ``places`` narrows them down, since several clusters may have the same VMID. With ``scopes``, the agents of other
     scopes are not read, so that their hosts are left out and their guests have no agent.
     """
@@ -111,6 +123,9 @@ def choose(
     down = cache(lambda: selection_store.down_guests(tx, team_id))
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
+            continue
+        if patching is not None and (alone := _left_alone(candidate, wanted, patching)):
+            found.skipped.append(alone)
             continue
         reason = _skip_reason(tx, candidate, wanted, start_stopped=start_stopped)
         if reason and reason[0] == "stopped":
@@ -163,6 +178,18 @@ def skipped(candidate: Candidate, cause: SkipReason, reason: str) -> Skipped:
 def without_script(candidate: Candidate, error: NoScriptForTarget) -> Skipped:
     """Return the record of a target for which no script was found."""
     return replace(skipped(candidate, "no_script", error.message), kept_by=error.details.get("kept_by", ""))
+
+
+def _left_alone(candidate: Candidate, wanted: Select, patching: Patching) -> Skipped | None:
+    """Return the record of a guest that its exclusion keeps out; one that is named by its VMID may still be checked."""
+    exclusion = left_alone.exclusion_of(candidate.guest, patching.at)
+    if exclusion is None or candidate.guest is None or candidate.guest.template or _is_gone(candidate):
+        return None
+    vmid = candidate.guest.vmid
+    if vmid in wanted.vmids and (patching.terms.mode == "dry-run" or patching.terms.ignore_exclusion):
+        return None
+    reason = f"It {exclusion.describe()}. {exclusion.how_to_end(vmid)}"
+    return replace(skipped(candidate, "excluded", reason), kept_by="admin")
 
 
 def _with_kept_by(tx: Tx, candidate: Candidate, left_out: Skipped) -> Skipped:

@@ -85,7 +85,13 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     options.check(tx, request.order, "lxc:0", team_id)
     order_service.parse_expiry(request.order.expires_at, now, order_service.MAX_EXPIRY)
     chosen = selection.choose(
-        tx, team_id, request.select, request.exclude, start_stopped=request.order.start_stopped, places=picked
+        tx,
+        team_id,
+        request.select,
+        request.exclude,
+        start_stopped=request.order.start_stopped,
+        patching=selection.Patching(request.order, now),
+        places=picked,
     )
     cve.check(tx, request.order)
     chosen = replace(chosen, targets=cve.exposed(tx, request.order, chosen.targets, now))

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, offered_store, package_store
 from nanny_ops.control.settings import Settings
@@ -42,7 +43,10 @@ class ChosenHolds:
     def __init__(
         self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime, excluded: Collection[str] = ()
     ) -> None:
-        """Read them; all security fixes of the guests whose ids are ``excluded`` count as held."""
+        """Read them; all security fixes of the guests whose ids are ``excluded`` count as held.
+
+        So do those of a guest that is left alone, and they are never overdue.
+        """
         self.days = settings.cve_unrated_days
         #: By the id of a guest, or of a host's agent.
         self.by_id: dict[str, Held] = {}
@@ -60,6 +64,8 @@ class ChosenHolds:
 
     def _read(self, tx: Tx, team_id: str, now: datetime, excluded: Collection[str]) -> None:
         rows = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, left_because=CHOSEN))
+        alone = left_alone.excluded(tx, [team_id], now)
+        excluded = {*excluded, *alone}
         if excluded:
             fixes = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, security=True))
             rows = [row for row in rows if row.guest_id not in excluded]
@@ -76,6 +82,8 @@ class ChosenHolds:
                 self.by_id[key] = held
             if not row.security:
                 held.others.append(row.name)
+            elif row.guest_id in alone:
+                held.security.append(row.name)
             elif self.days and now - first_seen[row.name].get(row.candidate, row.seen_at) > timedelta(days=self.days):
                 held.overdue.append(row.name)
             else:

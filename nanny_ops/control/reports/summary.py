@@ -104,7 +104,8 @@ def left_alone(entries: Sequence[Entry]) -> Iterator[ReportItem]:
 
 
 def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
-    """Yield one line for all that the admin has held back."""
+    """Yield one line for all that the admin has held back; a guest that is left alone has its own."""
+    entries = [entry for entry in entries if entry.left_out not in kept_by.REMARKS]
     security = sorted({name for entry in entries for name in entry.chosen.security})
     others = sorted({name for entry in entries for name in entry.chosen.others} - set(security))
     if security or others:

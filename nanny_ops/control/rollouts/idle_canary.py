@@ -76,7 +76,8 @@ def replace_appliances(run: Run, fleet: Availability) -> bool:
         machine = fleet.find(target.place)
         if machine is not None and machine.guest is not None:
             skipped[machine.guest.id] = target
-    appliances = [skipped[key] for key in left_alone.of_guests(run.tx, skipped)]
+    alone = left_alone.of_guests(run.tx, skipped).keys() | left_alone.excluded(run.tx, [run.progress.team_id], run.now)
+    appliances = [target for key, target in skipped.items() if key in alone]
     if not appliances:
         return False
     needs_canary = run.progress.ring == 0 and run.ring_counts().total() == len(appliances)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.fleet import fresh_reading
+from nanny_ops.control.fleet import fresh_reading, left_alone
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
@@ -147,6 +147,8 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     last = retry.last_attempt(run, target, target.order_id)
     if machine is None:
         transition.end(run, target, "skipped", target.outcome, GONE)
+    elif reason := _exclusion(run, target, machine):
+        _leave_alone(run, target, reason)
     elif last is not None and not retry.is_due(run, target, *last):
         return
     elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):
@@ -165,6 +167,22 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
                 transition.give_up(run, target, Outcome.REFUSED, error.message)
         else:
             fleet.reserve(target.place, target.step)
+
+
+def _exclusion(run: Run, target: Target, machine: Candidate) -> str:
+    """Return why a guest that was excluded since the plan gets no patch; what follows a patch is still done."""
+    policy = run.request.policy
+    if target.step != "patch" or policy.mode != "apply" or policy.ignore_exclusion:
+        return ""
+    found = left_alone.exclusion_of(machine.guest, run.now)
+    return f"It {found.describe()}." if found else ""
+
+
+def _leave_alone(run: Run, target: Target, reason: str) -> None:
+    if clone_search.is_open(run, target):  # its patch has failed, and the report must still say so
+        transition.end_search(run, target, reason)
+    else:
+        transition.end(run, target, "skipped", None, reason)
 
 
 def _is_evidence_outdated(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:

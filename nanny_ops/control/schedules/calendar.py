@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import islice, takewhile
 from typing import Any
@@ -103,7 +104,9 @@ def _entries(
             reason=reason,
         )
 
-    upcoming = occurrence.load(tx, schedule.window_id).after(max(now, since - timedelta.resolution))
+    occurrences = occurrence.load(tx, schedule.window_id)
+    schedule = replace(schedule, skip_at=schedule_span.skipped_start(schedule, occurrences, now))
+    upcoming = occurrences.after(max(now, since - timedelta.resolution))
     for span in takewhile(lambda span: span.start < until, upcoming):
         if span.blackout is not None:
             yield entry(span.start, span.end, "suppressed", span.blackout.reason)

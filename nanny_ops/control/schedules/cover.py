@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
-from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet import left_alone, selection
+from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
@@ -36,8 +37,21 @@ def of_team(tx: Tx, team_id: str, now: datetime) -> Cover:
     return cover
 
 
-def excluded(tx: Tx, team_id: str) -> set[str]:
-    """Return the ids of the guests that a schedule's exclusion leaves out, and that no other schedule patches."""
+def schedules_of(tx: Tx, guest: Guest) -> list[str]:
+    """Return the names of the schedules that select a guest and install updates."""
+    own = Targets(
+        [one for one in selection.all_candidates(tx, guest.team_id) if one.guest and one.guest.id == guest.id]
+    )
+    requests = [schedule.definition for schedule in schedule_store.filter_by(tx, team_id=guest.team_id)]
+    return [request.name for request in requests if request.policy.mode == "apply" and any(own.of(request))]
+
+
+def excluded(tx: Tx, team_id: str, now: datetime) -> set[str]:
+    """Return the ids of the guests that the admin does not want patched, in any schedule or in all that select them."""
+    return left_alone.excluded(tx, [team_id], now) | _excluded_by_schedules(tx, team_id)
+
+
+def _excluded_by_schedules(tx: Tx, team_id: str) -> set[str]:
     requests = [one.definition for one in schedule_store.filter_by(tx, team_id=team_id)]
     requests = [request for request in requests if request.policy.mode == "apply"]
     if all(request.exclude == Select() for request in requests):
@@ -51,7 +65,10 @@ def excluded(tx: Tx, team_id: str) -> set[str]:
 
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:
-    """Resolve the finding "In no schedule" of the guests that are in one now, or excluded from one."""
+    """Resolve the finding "In no schedule" of the guests that are in one now, and what an exclusion makes moot."""
     scheduled = of_team(tx, team_id, now).scheduled
     covered = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest and one.place in scheduled}
-    tracking.resolve(tx, team_id, "no_schedule", covered | excluded(tx, team_id), now)
+    unpatched = excluded(tx, team_id, now)
+    tracking.resolve(tx, team_id, "no_schedule", covered | unpatched, now)
+    tracking.resolve(tx, team_id, "no_health_check", unpatched, now)
+    tracking.resolve(tx, team_id, "end_of_life", left_alone.excluded(tx, [team_id], now), now)

@@ -5,7 +5,7 @@ from datetime import datetime
 from itertools import islice
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.control.schedules.conflict import Targets
@@ -32,6 +32,7 @@ def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[
     selected = list(fleet.of(request))
     if not selected:
         return [NO_TARGET]
+    selected = [target for target in selected if not left_alone.exclusion_of(target.guest, now)]
     kinds = ["drain"] if request.maintenance else []
     if request.reboot != "never":
         kinds.append("reboot")

@@ -48,7 +48,7 @@ def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> lis
 def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterator[Draft]:
     targets = [
         target
-        for target in schedule_terms.choose(tx, schedule).targets
+        for target in schedule_terms.choose(tx, schedule, now).targets
         if target.agent is not None and agent_id in {"", target.agent.id}
     ]
     if not targets:

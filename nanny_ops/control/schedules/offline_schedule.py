@@ -11,10 +11,13 @@ import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import exclusion as guest_exclusion
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order, work
@@ -45,7 +48,7 @@ REISSUE = 1800
 
 
 def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
-    """Return a text that changes with the team's offline schedules and its holds, and from time to time."""
+    """Return a text that changes with the team's offline schedules, holds and exclusions, and from time to time."""
     state: list[object] = [
         (item.id, item.revision, micros(item.checked_at), item.next_at and micros(item.next_at))
         for item in _schedules(tx, agent)
@@ -54,6 +57,7 @@ def version(tx: Tx, agent: HostAgent, now: datetime) -> str:
         offset = int.from_bytes(hashlib.sha256(agent.id.encode()).digest()[:4])  # not all agents at once
         state += [(now.timestamp() + offset) // REISSUE]
         state += sorted(hold.id for hold in hold_store.active(tx, agent.team_id, now))
+        state += sorted(left_alone.excluded(tx, [agent.team_id], now))
     return hashlib.sha256(repr(state).encode()).hexdigest()
 
 
@@ -113,7 +117,10 @@ def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iter
         for held in offline_schedule_store.filter_by(
             tx, agent_id=agent.id, schedule_id=schedule.id, occurrence=run.occurrence
         ):
-            if (order := order_store.find(tx, held.id)) is not None and order.status in OPEN:
+            order = order_store.find(tx, held.id)
+            if order is not None and order.status in NOT_STARTED:  # its guest may have got the tag since
+                order = guest_exclusion.withdraw(tx, order, now) or order
+            if order is not None and order.status in OPEN:
                 yield held
     spans = islice(schedule_span.planned(schedule, occurrence.load(tx, schedule.window_id), now), OCCURRENCES)
     for span in takewhile(lambda span: span.start < now + HORIZON, spans):

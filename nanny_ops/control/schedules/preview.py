@@ -7,13 +7,14 @@ from itertools import islice
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import schedule as wire
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import careful, plan_words, schedule_words
 from nanny_ops.protocol.text.plural import counted
 
 OPEN_NOW = "The window is open now, so the work begins at once."
@@ -26,6 +27,7 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     That plans a rollout, so keep it out of the writer.
     """
     before = [OPEN_NOW] if shown.starts_now else []
+    before += schedule_words.interruptions(shown)
     between, after = [], _outdated(shown)
     if blocked := work.blockage(tx, schedule):
         between.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
@@ -33,7 +35,7 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
         approvers = counted(shown.approvers, "user has", "users have")
         after.insert(0, f"Nothing begins until {approvers} approved the plan.")
     full, brief = _work(tx, schedule, shown, now)
-    full = [*before, *_when(shown, _further_runs(tx, shown)), *between, *full, *after]
+    full = [*before, *_when(shown, _further_runs(tx, schedule, now)), *between, *full, *after]
     brief = [*before, *_when(shown), *between, *brief, *after]
     for lines in (full, brief):
         lines.sort(key=lambda line: line != careful.NO_PROTECTION)  # that warning goes first
@@ -58,17 +60,15 @@ def _when(shown: wire.Schedule, further: str = "") -> list[str]:
     return [f"{first} ({shown.time_zone}). Further runs begin on {further}." if further else f"{first}."]
 
 
-def _further_runs(tx: Tx, shown: wire.Schedule) -> str:
-    if shown.next is None:
-        return ""
-    occurrences = occurrence.load(tx, shown.window_id)
-    later = islice(occurrences.allowed_after(datetime.fromisoformat(shown.next.start)), 2)
+def _further_runs(tx: Tx, schedule: Schedule, now: datetime) -> str:
+    occurrences = occurrence.load(tx, schedule.window_id)
+    later = islice(schedule_span.planned(schedule, occurrences, now), 1, 3)
     return plan_words.join(f"{span.start.astimezone(occurrences.zone):%a %Y-%m-%d %H:%M}" for span in later)
 
 
 def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
     if shown.maintenance is not None:
-        names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule).targets))
+        names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule, now).targets))
         lines = [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
         return lines, lines
     start = max(now, datetime.fromisoformat(shown.next.start)) if shown.next and not shown.starts_now else now

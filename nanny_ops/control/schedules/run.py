@@ -13,7 +13,7 @@ from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, occurrence
 from nanny_ops.control.windows.occurrence import Occurrences, Span
-from nanny_ops.protocol.text.clock import EPOCH, TICK, stamp
+from nanny_ops.protocol.text.clock import TICK, stamp
 
 SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
 #: Maximum occurrences recorded after an outage.
@@ -161,9 +161,7 @@ def _record_missed(
 def _plan(tx: Tx, schedule: Schedule, occurrences: Occurrences, now: datetime) -> Schedule:
     """Store the next times of a schedule, and pass the open run to its work."""
     run = schedule_run_store.get_open(tx, schedule.id)
-    skips, schedule = (schedule.skip_at or EPOCH) > now, replace(schedule, skip_at=None)
-    if skips:  # it means the next occurrence, wherever an edit has moved that
-        schedule = replace(schedule, skip_at=_start(next(schedule_span.planned(schedule, occurrences, now), None)))
+    schedule = replace(schedule, skip_at=schedule_span.skipped_start(schedule, occurrences, now))
     start_at = _start(next(occurrences.allowed_after(now), None))
     next_at = _start(next(schedule_span.planned(schedule, occurrences, now), None))
     schedule = schedule_store.change(

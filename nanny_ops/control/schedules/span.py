@@ -34,10 +34,24 @@ def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | No
 
 
 def planned(schedule: Schedule, occurrences: Occurrences, now: datetime) -> Iterator[Span]:
-    """Yield the occurrences after now in which a schedule will run."""
+    """Yield the occurrences after now in which a schedule will run, with its blackouts, its pause and its skip.
+
+    Only this function decides when the next run is; ``Schedule.next_at`` is its stored answer.
+    """
+    skip_at = skipped_start(schedule, occurrences, now)
+    yield from (span for span in _unpaused(schedule, occurrences, now) if span.start != skip_at)
+
+
+def skipped_start(schedule: Schedule, occurrences: Occurrences, now: datetime) -> datetime | None:
+    """Return the start that is to be skipped; a skip means the next occurrence, wherever an edit has moved that."""
+    if schedule.skip_at is None or schedule.skip_at <= now:
+        return None
+    return next((span.start for span in _unpaused(schedule, occurrences, now)), None)
+
+
+def _unpaused(schedule: Schedule, occurrences: Occurrences, now: datetime) -> Iterator[Span]:
     if schedule.paused_until != INDEFINITELY:
-        since = max(now, (schedule.paused_until or EPOCH) - TICK)
-        yield from (span for span in occurrences.allowed_after(since) if span.start != schedule.skip_at)
+        yield from occurrences.allowed_after(max(now, (schedule.paused_until or EPOCH) - TICK))
 
 
 def end_of(schedule: Schedule, run: Run, current: Span | None, now: datetime) -> datetime:

@@ -1,6 +1,7 @@
 """What a stored schedule orders: its targets, and the request for its rollout."""
 
 from dataclasses import fields
+from datetime import datetime
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
@@ -17,11 +18,19 @@ def to_rollout(schedule: Schedule) -> RolloutRequest:
     return RolloutRequest(**terms, name=schedule.name, team_id=schedule.team_id)
 
 
-def choose(tx: Tx, schedule: Schedule, *, can_wait: bool = False) -> selection.SelectionResult:
+def choose(tx: Tx, schedule: Schedule, now: datetime, *, can_wait: bool = False) -> selection.SelectionResult:
     """Return the targets that a schedule would patch now; with ``can_wait`` also those that are down for a moment."""
     wanted, unwanted = conflict.selections(schedule.definition)
-    start_stopped = schedule.definition.policy.start_stopped
-    return selection.choose(tx, schedule.team_id, wanted, unwanted, start_stopped=start_stopped, can_wait=can_wait)
+    policy = schedule.definition.policy
+    return selection.choose(
+        tx,
+        schedule.team_id,
+        wanted,
+        unwanted,
+        start_stopped=policy.start_stopped,
+        patching=selection.Patching(policy, now),
+        can_wait=can_wait,
+    )
 
 
 def operator(schedule: Schedule) -> Person:

@@ -43,7 +43,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         time_zone=occurrences.zone.key,
         state="paused" if paused else "active" if active else "finished",
         paused_until=None if schedule.paused_until == INDEFINITELY else stamp_optional(schedule.paused_until),
-        skip_at=stamp_optional(schedule.skip_at),
+        skip_at=stamp_optional(schedule_span.skipped_start(schedule, occurrences, now)),
         next=occurrences.to_response(following) if following else None,
         last_run=_to_run(tx, last) if last else None,
         missed=schedule.missed,

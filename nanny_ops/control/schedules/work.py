@@ -51,6 +51,9 @@ class Started(NamedTuple):
 def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
     """Raise ValidationFailed for invalid terms, and for those that the kind of work does not support."""
     rollout_plan.check(tx, team_id, request)
+    if request.policy.ignore_exclusion:
+        sentence = "policy.ignore_exclusion: no schedule patches an excluded guest; include the guest instead."
+        raise ValidationFailed(sentence, field="policy")
     staged: dict[str, object] = {"rings": request.rings, "approvers": request.approvers}
     staged |= {"after_failure": request.after_failure != "wait", "recheck_minutes": request.recheck_minutes}
     if request.offline:
@@ -78,7 +81,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
         return Started("open", earlier.id, "" if earlier.status == Status.PENDING else "Earlier work continues.")
     note = f"Targets in the schedules of their agents: {len(held)}." if held else ""
     if held or schedule.definition.select.updates:
-        chosen = schedule_terms.choose(tx, schedule, can_wait=True)
+        chosen = schedule_terms.choose(tx, schedule, now, can_wait=True)
         rest = {target.place for target in chosen.targets} - held
         has_unknown = any(item.why.startswith("unknown") and not item.kept_by for item in chosen.skipped)
         if not rest and (held or not has_unknown):
@@ -88,6 +91,8 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
             return Started("open", _start_maintenance(tx, schedule, run, now).id)
         return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
+        if _are_all_left_alone(tx, schedule, now):
+            return Started("open", "", "All its guests are left alone.")
         return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
 
 
@@ -187,6 +192,13 @@ def is_replaced(tx: Tx, schedule: Schedule, earlier: StoredOrder) -> bool:
     return progress.state == "halted" and (bool(reason) or is_untested)
 
 
+def _are_all_left_alone(tx: Tx, schedule: Schedule, now: datetime) -> bool:
+    """Return whether exclusions have left a schedule nothing to patch, which is no failure."""
+    chosen = schedule_terms.choose(tx, schedule, now, can_wait=True)
+    others = [item for item in chosen.skipped if item.why not in {"excluded", "template"}]
+    return not chosen.targets and not others and any(item.kept_by for item in chosen.skipped)
+
+
 def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
     if (earlier := _unfinished(tx, schedule)) is None or not is_replaced(tx, schedule, earlier):
         return
@@ -230,7 +242,7 @@ def _start_rollout(
 
 def _start_maintenance(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> StoredOrder:
     terms = schedule.definition
-    hosts = sorted(schedule_terms.choose(tx, schedule).targets, key=lambda host: host.name)
+    hosts = sorted(schedule_terms.choose(tx, schedule, now).targets, key=lambda host: host.name)
     if not hosts:
         raise ValidationFailed("No node fits the selection; change it.")
     request = MaintenanceRequest(

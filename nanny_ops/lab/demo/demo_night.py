@@ -1,4 +1,4 @@
-"""The demo's story, one run of a schedule: web1 and db1 are rolled back, their suspects are held, and the rest is patched."""
+"""The demo's story, one run of a schedule: two guests are rolled back, their suspects held, and the rest patched."""
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.demo import demo_applications, demo_compose, demo_cve, demo_guests, demo_shop
@@ -30,7 +30,6 @@ def play(stage: Stage, lab: Lab) -> None:
     stage.run(f"schedule run {SCHEDULE}")
     stage.wait("the schedule's run", lambda: _has_ended(stage))
     demo_cve.match(stage)
-    _mute_exclusion(stage)
     stage.show("report")
     stage.show("hold list")
     _check(stage, lab)
@@ -43,18 +42,6 @@ def _quiet_day() -> str:
 
 def _has_ended(stage: Stage) -> bool:
     return any(rollout["finished_at"] or rollout["state"] == "halted" for rollout in stage.items("/api/rollouts"))
-
-
-def _mute_exclusion(stage: Stage) -> None:
-    """Mute the finding that web1 is in no schedule, as an admin who means that would."""
-
-    def unscheduled() -> list[str]:
-        return [finding["id"] for finding in stage.items("/api/findings") if finding["kind"] == "no_schedule"]
-
-    # Findings are renewed once a minute; those from before the schedule name all guests.
-    stage.wait("the findings", lambda: len(unscheduled()) == 1)
-    muted = {"reason": "The demo leaves it for you to patch."}
-    stage.http.put(f"/api/findings/{unscheduled()[0]}/mute", json=muted).raise_for_status()
 
 
 def _check(stage: Stage, lab: Lab) -> None:

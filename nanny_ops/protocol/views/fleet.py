@@ -6,6 +6,7 @@ Sizes are bytes, instants ISO 8601 in UTC; None means that the value is not know
 from dataclasses import dataclass, field
 from typing import Any
 
+from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.upkeep import UpkeepState
 
@@ -96,6 +97,7 @@ class GuestUpkeep:
     restart_required: bool | None
     looked_at: str | None
     kept_by: KeptBy = ""
+    exclusion: Exclusion | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

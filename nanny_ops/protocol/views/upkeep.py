@@ -49,7 +49,7 @@ class UpkeepRow:
     #: The container images of a guest; null if it has none. ``state`` includes them, ``package_state`` does not.
     images: ImageCounts | None = None
     package_state: UpkeepState | None = None
-    #: What keeps a guest current that nanny-ops leaves alone; its ``state`` is ``unknown``.
+    #: What keeps a guest current that nanny-ops leaves alone; unless it is ``admin``, ``state`` is ``unknown``.
     kept_by: KeptBy = ""
     #: The applications of a guest that have an updater. One with a newer version makes ``state`` pending.
     applications: list[ApplicationStatus] = field(default_factory=list)

@@ -7,6 +7,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_exclusion
 from nanny_ops.cli.operator.fleet.detail import show_detail
 from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.cli.operator.support.choice import choice
@@ -203,6 +204,10 @@ def show_guest(
 ) -> None:
     """Show a guest and the quality of its data, or its usage history."""
     _show("guests", name, GUEST_NAMES, as_json=as_json, history=(history, since, until))
+
+
+guest.command("exclude")(guest_exclusion.exclude)
+guest.command("include")(guest_exclusion.include)
 
 
 @storage.command("list")

@@ -44,8 +44,17 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "updates": _parts(found.updates, UPDATES),
         "left alone": found.left_alone,
         "orders in 24 h": _parts(found.orders, {}),
-        "next run": "; ".join(map(_run, found.next_runs[:3])) or "none; 'nanny-ops schedule add' chooses one",
+        "next run": _next_runs(found),
+        "paused": ", ".join(found.paused),
     }
+
+
+def _next_runs(found: FleetOverview) -> str:
+    if found.next_runs:
+        return "; ".join(map(_run, found.next_runs[:3]))
+    if found.paused:
+        return "none; 'nanny-ops schedule resume' ends a pause"
+    return "none; 'nanny-ops schedule add' chooses one"
 
 
 def _parts(counts: Mapping[str, int], first: Mapping[str, str]) -> str:

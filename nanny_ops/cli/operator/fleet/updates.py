@@ -62,7 +62,7 @@ def list_updates(
     if as_json:
         show(found, columns, as_json=True)
         return
-    rows = [_row(row) for row in found if not row.get("kept_by")]
+    rows = [_row(row) for row in found if _has_known_updates(row)]
     left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))
     if rows or not left_alone:
         show(rows, columns, as_json=False)
@@ -72,7 +72,7 @@ def list_updates(
 def waiting(kept: Mapping[str, Any] | None) -> str:
     """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
     if kept and kept.get("kept_by"):
-        return "left alone"
+        return f"{kept['pending']}, left alone" if kept.get("pending") else "left alone"
     if not kept or kept["state"] == "unknown":
         return "?"
     security = f" ({_security(kept)} security)" if kept["security"] else ""
@@ -81,6 +81,11 @@ def waiting(kept: Mapping[str, Any] | None) -> str:
     if others:
         return ", ".join([f"{kept['pending']}{security}", *others] if kept["pending"] else others)
     return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"
+
+
+def _has_known_updates(record: Mapping[str, Any]) -> bool:
+    """Return whether a target is checked for updates, as one is that an admin has excluded."""
+    return record.get("kept_by", "") in {"", "admin"}
 
 
 def _security(record: Mapping[str, Any]) -> str:

@@ -6,6 +6,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import format_counts
 from nanny_ops.cli.operator.patching.patch_run import EVERY_KIND, Careful
@@ -104,6 +105,7 @@ def _terms(given: dict[str, Any]) -> dict[str, Any]:
 
 def _completed(client: Client, request: dict[str, Any], context: typer.Context, *, careful: bool) -> dict[str, Any]:
     """Return a request with the careful defaults if they are wanted; say on stderr what it lacks and means."""
+    guest_as_package.check(client, request["policy"]["exclude"], is_selection=True)
     if careful:
         typed = typed_options(context)
         policy = patch_choice.for_careful(request["policy"], typed)

@@ -8,24 +8,35 @@ from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
-from nanny_ops.cli.operator.schedules import schedule_option, schedule_view
-from nanny_ops.cli.operator.support.command_group import Noun, typed_options
+from nanny_ops.cli.operator.schedules import lost_exclusion, schedule_help, schedule_option, schedule_view
+from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
 from nanny_ops.cli.terminal.value_format import written
+from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
-from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 from nanny_ops.protocol.text.choice import refusal
 
-app = Noun("Patch in each occurrence of a window.")
+
+class ScheduleGroup(NounGroup):
+    """The commands of ``schedule``; ``edit`` is another word for ``change``."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the options before the command."""
+        return super().parse_args(ctx, ["change", *args[1:]] if args[:1] == ["edit"] else args)
+
+
+app = Noun("Patch in each occurrence of a window.", cls=ScheduleGroup)
 PANEL = "Schedule"
 Name = Annotated[str, typer.Argument(metavar="SCHEDULE", help="The schedule's name.")]
 Only = Annotated[str, typer.Option("--schedule", help="Only this schedule.")]
@@ -62,9 +73,15 @@ Apply = Annotated[
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "was not stored. It would run"
+ADD_EXAMPLES = ("all-guests sat 02:00", "web mon..fri 03:00 --tag web --security-only")
+CHANGE_EXAMPLES = ("all-guests sun 03:00", "all-guests --reboot never --unset security-only")
+CHANGE_OPTIONS = schedule_help.EVERYDAY | {
+    "--reboot WHEN": "never, if-required or always.",
+    "--unset OPTION": "Give an option its default again.",
+}
 
 
-@app.command("add")
+@app.command("add", cls=schedule_help.with_examples(ADD_EXAMPLES))
 @with_terms
 def add(
     context: typer.Context,
@@ -96,7 +113,10 @@ def add(
     as_json: Json = False,
     **given: Any,
 ) -> None:
-    """Create a schedule; 'add all-guests sat 02:00' patches every Saturday."""
+    """Create a schedule from a name and a time.
+
+    It makes snapshots, patches a canary first, and rolls back a guest that breaks.
+    """
     name, start = (schedule, " ".join(time or ())) if window else schedule_option.name_and_time(schedule, time or ())
     if bool(window) == bool(start):
         raise SettingsError("Give either a time, as in 'nanny-ops schedule add all-guests sat 02:00', or --window.")
@@ -116,6 +136,7 @@ def add(
             patch_choice.warn_if_unprotected(request["policy"])
         patch_choice.explain(request.get("select", {}), to_terms(given)["policy"] | request["policy"])
     with connect() as client:
+        guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
         added = client.add_schedule(request, dry=only_preview)
     if only_preview:
         schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
@@ -127,7 +148,7 @@ def add(
 def list_schedules(as_json: AsJson = False, limit: Limit = 500, watch: Watched = False, every: Every = 5) -> None:
     """List schedules with their next and last run."""
     with connect() as client:
-        show_list(lambda: client.schedules(limit), schedule_view.to_row, every * watch, as_json=as_json)
+        show_list(lambda: client.schedules(limit), schedule_view.to_row, every * watch, as_json=as_json, note="patches")
 
 
 @app.command("show")
@@ -145,11 +166,14 @@ def preview(schedule: Name, as_json: AsJson = False) -> None:
     schedule_view.show_preview(found, "runs", as_json=as_json)
 
 
-@app.command("change")
+@app.command("change", cls=schedule_help.with_examples(CHANGE_EXAMPLES, CHANGE_OPTIONS))
 @with_terms
 def change(
     context: typer.Context,
     schedule: Name,
+    start: Annotated[
+        list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")
+    ] = None,
     rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
     window: Annotated[str | None, typer.Option(help="Another window.", rich_help_panel=PANEL)] = None,
     time: Annotated[str | None, typer.Option(help="Another time, such as 'sun 03:00'.", rich_help_panel=PANEL)] = None,
@@ -171,19 +195,22 @@ def change(
     ignore_services: maintenance_option.IgnoreServices = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
     apply: Apply = False,
+    yes: Annotated[
+        bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
+    ] = False,
     as_json: Json = False,
     **given: Any,
 ) -> None:
-    """Change the given options; work that has started is not affected."""
-    typed = typed_options(context)
-    options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
-    names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
-    words = [word.lstrip("-") for word in patch_choice.split_values(unset)]
-    if unknown := [word for word in words if word not in names]:
-        raise SettingsError(f"--unset: {refusal(unknown[0], names)}")
-    reset = [names[word] for word in words]
+    """Change the time or the given options, and say what that alters.
+
+    An option replaces its whole list. Work that has started is not affected.
+    """
+    time = schedule_option.new_time(start or (), time)
+    typed, reset = typed_options(context), _to_reset(context, unset)
     with connect() as client:
-        old = asdict(client.schedule(schedule))
+        stored = client.schedule(schedule)
+        guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
+        old = asdict(stored)
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
         request |= _without_none(name=rename, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)
@@ -197,7 +224,7 @@ def change(
         request |= _when(window or "", time or "", length, time_zone)
         if request["maintenance"] is None and not only_preview:
             patch_choice.warn_if_unprotected(request["policy"])
-        changed = client.replace_schedule(old["id"], request, dry=only_preview)
+        changed = _replace(client, stored, request, dry=only_preview, may_ask=not (yes or as_json))
     if only_preview:
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
@@ -289,11 +316,35 @@ def export(schedule: Only = "") -> None:
 
 
 @app.command("remove")
-def remove(schedule: Name) -> None:
+def remove(
+    schedule: Name, yes: Annotated[bool, typer.Option("--yes", help="Accepted; it never asks.")] = False
+) -> None:
     """Delete a schedule with its own window, and abort its work."""
     with connect() as client:
         client.remove_schedule(schedule)
     typer.echo(f"The schedule {schedule} was removed.")
+
+
+def _to_reset(context: typer.Context, unset: list[str] | None) -> list[str]:
+    """Return the names of the parameters that ``--unset`` names. Raises SettingsError."""
+    options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
+    names = {word: name for word, name in options.items() if schedule_option.can_unset(name)}
+    words = [word.lstrip("-") for word in patch_choice.split_values(unset)]
+    if unknown := [word for word in words if word not in names]:
+        raise SettingsError(f"--unset: {refusal(unknown[0], names)}")
+    return [names[word] for word in words]
+
+
+def _replace(client: Client, old: Schedule, request: dict[str, Any], *, dry: bool, may_ask: bool) -> Schedule:
+    """Replace a definition; if that ends an exclusion, ask first at a terminal, and warn elsewhere."""
+    asks = may_ask and not dry and lost_exclusion.is_attended()
+    if asks and lost_exclusion.drops_some(vars(old.exclude), request["exclude"]):
+        lost_exclusion.confirm(old, client.replace_schedule(old.id, request, dry=True))
+    changed = client.replace_schedule(old.id, request, dry=dry)
+    if not asks:
+        lost_exclusion.warn_of(old, changed)
+    lost_exclusion.warn_of_packages(old, changed)
+    return changed
 
 
 def _when(window: str, time: str, length: str | None, time_zone: str | None) -> dict[str, Any]:

@@ -26,6 +26,20 @@ def name_and_time(first: str, rest: Sequence[str]) -> tuple[str, str]:
     return (DEFAULT_NAME, f"{first} {time}".strip()) if is_time else (first, time)
 
 
+def new_time(words: Sequence[str], option: str | None) -> str | None:
+    """Return the time of ``schedule change``: its further arguments, or else ``--time``. Raises SettingsError."""
+    text = " ".join(words)
+    if not text:
+        return option
+    # Proxmox VE's syntax would read a stray number, as in '--exclude-vmid 101 5', as a minute of each hour.
+    if option or not (re.search(r"[:*@]|^(dai|week|month)ly$", text) or _WEEKDAYS.fullmatch(text)):
+        raise SettingsError(
+            f"'{text}' was not understood. Give one time, as in 'nanny-ops schedule change NAME sun 03:00', and "
+            "separate the values of an option by commas."
+        )
+    return text
+
+
 def given_terms(typed: Mapping[str, Any]) -> dict[str, Any]:
     """Return only the fields of the options that were typed, so that the careful defaults fill in the others."""
     request: dict[str, Any] = {"policy": {"hooks": []}, "select": {}, "exclude": {}}

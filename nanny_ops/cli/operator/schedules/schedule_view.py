@@ -9,11 +9,12 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import date, datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from nanny_ops.cli.operator.windows.window_view import between, period
 from nanny_ops.cli.terminal.table import age, print_lines, shortened, show, show_one, warn
-from nanny_ops.cli.terminal.value_format import printable, written
-from nanny_ops.protocol.logic import plan_words
+from nanny_ops.cli.terminal.value_format import printable
+from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
 
 #: The mark of a day for each state of an entry; ``*`` for all others.
@@ -25,15 +26,27 @@ LEGEND = "* runs   - suppressed, skipped or paused   ! missed, blocked or failed
 def to_row(schedule: Schedule) -> dict[str, Any]:
     """Return a schedule as lists show it."""
     run = schedule.last_run
-    last = run and (run.summary if run.result and run.state in {"open", "closed"} else run.state)
+    notes = ["dry run"] if schedule.policy.mode != "apply" else []
+    if schedule.state != "active":
+        notes.append(schedule.state)
     return {
         "schedule": schedule.name,
         "runs": schedule.rhythm or f"in the window {schedule.window}",
-        "mode": schedule.policy.mode,
-        "state": schedule.state,
-        "next": schedule.next and f"{period(schedule.next)} {schedule.time_zone}",
-        "last": run and f"{last}, {age(run.start)}",
+        "next run": _next_start(schedule) + "".join(f", {note}" for note in notes),
+        "last run": run and f"{_last_result(run)}, {age(run.start)}",
+        "patches": schedule_words.targets(schedule),
     }
+
+
+def _next_start(schedule: Schedule) -> str:
+    if schedule.next is None:
+        return "none"
+    start = datetime.fromisoformat(schedule.next.start).astimezone(ZoneInfo(schedule.time_zone))
+    return f"{start:%a %Y-%m-%d %H:%M %Z}"
+
+
+def _last_result(run: ScheduleRun) -> str:
+    return run.summary if run.result and run.state in {"open", "closed"} else run.state
 
 
 def to_run_row(run: ScheduleRun) -> dict[str, Any]:
@@ -54,6 +67,7 @@ def show_preview(schedule: Schedule, verb: str, *, as_json: bool) -> None:
         show_one(asdict(schedule), as_json=True)
         return
     print_lines([f"The schedule {schedule.name} {verb} {_rhythm(schedule)}."])
+    _print_changes(schedule)
     _print_points(schedule, schedule.preview or ())
 
 
@@ -62,9 +76,13 @@ def show_stored(schedule: Schedule, done: str, *, as_json: bool) -> None:
     if as_json:
         show_one(asdict(schedule), as_json=True)
         return
+    if schedule.changes is not None and not schedule.changes.lines:
+        done = "stored, with no change to its time, targets or options"
     print_lines([f"The schedule {schedule.name} was {done}. It runs {_rhythm(schedule)}."])
+    _print_changes(schedule)
+    pauses = schedule_words.interruptions(schedule)
     dry_run = [plan_words.DRY_RUN] if schedule.policy.mode != "apply" else []
-    _print_points(schedule, schedule.brief or schedule.preview or [_next_run(schedule), *dry_run])
+    _print_points(schedule, schedule.brief or schedule.preview or [*pauses, _next_run(schedule), *dry_run])
     print_lines([f"Each step: {shlex.join(['nanny-ops', 'schedule', 'preview', schedule.name])}"])
 
 
@@ -99,40 +117,37 @@ def _next_run(schedule: Schedule) -> str:
     return f"The next run is on {datetime.fromisoformat(schedule.next.local_start):%A, %Y-%m-%d, at %H:%M}."
 
 
+def _print_changes(schedule: Schedule) -> None:
+    for line in schedule.changes.lines if schedule.changes else ():
+        _print_point(line)
+
+
+def _print_point(line: str) -> None:
+    print(textwrap.fill(printable(line), WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False))
+
+
 def _print_points(schedule: Schedule, lines: Sequence[str]) -> None:
     """Print lines as a list, and the warnings that they do not contain on stderr."""
     for line in lines:
-        print(
-            textwrap.fill(printable(line), WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False)
-        )
+        _print_point(line)
     warn(*plan_words.unsaid(schedule.warnings or (), lines))
 
 
 def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
-    """Print the fields of a schedule, below a line with its rhythm."""
+    """Print the settings of a schedule in words, below a line with its rhythm."""
     if as_json:
         show_one(asdict(schedule), as_json=True)
         return
     run = schedule.last_run
-    more = {
-        "window": schedule.window,
-        "time": schedule.time,
-        "mode": schedule.describe_policy(),
-        "order": run and shortened(run.rollout_id or run.maintenance_id),
-        "reason": run and run.reason,
-        "paused until": schedule.paused_until,
-        "skips": schedule.skip_at,
-        "nodes" if schedule.maintenance else "targets": written(asdict(schedule.select)) or "all",
-        "except": written(asdict(schedule.exclude)),
-        "rings": [{name: value for name, value in vars(ring).items() if value} for ring in schedule.rings],
-        "approvers": schedule.approvers or None,
-        "maintenance": schedule.maintenance and asdict(schedule.maintenance),
-        "offline": schedule.offline or None,
-        "missed": schedule.missed or None,
-        "description": schedule.description,
+    state = {
+        "state": " ".join(schedule_words.interruptions(schedule)) or schedule.state,
+        "next run": period(schedule.next) or "none",
+        "last run": run and f"{_last_result(run)}, {age(run.start)}. {run.reason}".strip(),
+        "its work": run and shortened(run.rollout_id or run.maintenance_id),
+        "missed runs": schedule.missed or None,
     }
-    print_lines([f"{schedule.name}: {_rhythm(schedule)}"])
-    show_one(to_row(schedule) | {"schedule": None, "runs": None} | more, as_json=False)
+    print_lines([f"{schedule.name}: {schedule_words.time(schedule)}"])
+    show_one(state | schedule_words.settings(schedule), as_json=False, wrap_in_pipe=True)
     warn(*schedule.warnings or ())
 
 

@@ -6,21 +6,30 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.cli.operator.support.list_follower import Rows, follow
-from nanny_ops.cli.terminal.table import show, show_one, warn
+from nanny_ops.cli.terminal.table import Note, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import format_duration
 from nanny_ops.protocol.window import CalendarSource, Occurrence, Window, WindowPreview
 
 
 def show_list(
-    fetch: Callable[[], Sequence[Any]], row_of: Callable[[Any], dict[str, Any]], every: float, *, as_json: bool
+    fetch: Callable[[], Sequence[Any]],
+    row_of: Callable[[Any], dict[str, Any]],
+    every: float,
+    *,
+    as_json: bool,
+    note: str = "",
 ) -> None:
-    """Print records as a table with the keys of their rows as headings; again ``every`` seconds, unless that is 0."""
+    """Print records as a table with the keys of their rows as headings; again ``every`` seconds, unless that is 0.
+
+    ``note`` is the last heading if its texts may stand below their rows.
+    """
 
     def rows() -> Rows:
         return [asdict(item) if as_json else row_of(item) for item in fetch()]
 
     def draw(found: Rows) -> None:
-        show(found, {key: key for key in (found[0] if found else ["name"])}, as_json=as_json)
+        headings = found[0] if found else ["name"]
+        show(found, {key: Note(key) if key == note else key for key in headings}, as_json=as_json)
 
     if every:
         follow(rows, draw, every)

@@ -24,7 +24,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
         runs = [
             NextRun(schedule=schedule.name, start=schedule.next.start, local_start=schedule.next.local_start)
             for schedule in fleet.schedules
-            if schedule.next and schedule.state != "paused"
+            if schedule.next
         ]
         return FleetOverview(
             attention=[
@@ -37,6 +37,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             updates={state: count for state, count in guests.updates.items() if state},
             orders=fleet.last_day,
             next_runs=sorted(runs, key=lambda run: run.start),
+            paused=[schedule.name for schedule in fleet.schedules if schedule.state == "paused"],
             left_alone=kept_by.names(guests.left_alone),
         )
 

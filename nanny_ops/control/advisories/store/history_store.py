@@ -25,7 +25,9 @@ class Overdue(NamedTuple):
     targets: int
 
 
-def overdue(tx: Tx, teams: Collection[str], limits: Mapping[str, datetime], now: datetime) -> list[Overdue]:
+def overdue(
+    tx: Tx, teams: Collection[str], limits: Mapping[str, datetime], now: datetime, except_targets: Collection[str] = ()
+) -> list[Overdue]:
     """Return what is open and not accepted, and has had a fix since before the limit for its severity."""
     late = (
         (_ROW.exploited if name == EXPLOITED else _ROW.severity == name) & (_ROW.fixable_at < limit)
@@ -40,6 +42,7 @@ def overdue(tx: Tx, teams: Collection[str], limits: Mapping[str, datetime], now:
     )
     query = select(_ROW.cve, func.count(_ROW.target_id.distinct())).group_by(_ROW.cve)
     query = query.where(_ROW.closed_at.is_(None), _ROW.team_id.in_(teams), or_(false(), *late), ~accepted)
+    query = query.where(_ROW.target_id.not_in(except_targets))
     return list(starmap(Overdue, tx.connection.execute(query.order_by(func.min(_ROW.fixable_at), _ROW.cve))))
 
 

@@ -87,6 +87,8 @@ guests = Table(
     Column("pool", String(255)),
     Column("lock", String(64)),
     Column("template", Boolean),
+    # A ``StoredExclusion``, also one that has expired.
+    Column("exclusion", JSON(none_as_null=True)),
     UniqueConstraint("scope", "vmid"),
     Index("ix_guests_team_id_node", "team_id", "node"),
     Index("ix_guests_team_id_vmid_id", "team_id", "vmid", "id"),

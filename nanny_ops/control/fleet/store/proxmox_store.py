@@ -115,6 +115,7 @@ class Guest:
     pool: str | None = None
     lock: str | None = None
     template: bool | None = None
+    exclusion: dict[str, Any] | None = None
 
 
 def lock(tx: Tx) -> None:
@@ -222,6 +223,8 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
             newest = max((row, counterpart), key=lambda row: row["updated_at"])
             tx.connection.execute(delete(table).where(table.c.id == second["id"]))
             kept = {"id": first["id"], "created_at": first["created_at"], "scope": new, "cluster_pk": cluster_pk}
+            if table is guests:
+                kept["exclusion"] = first["exclusion"] or second["exclusion"]
             _change(tx, table, first["id"], **{**newest, **kept})
 
 

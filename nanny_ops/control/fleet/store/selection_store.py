@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import starmap
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from sqlalchemy import func, or_, select, true
 
@@ -42,6 +42,7 @@ class GuestSummary(NamedTuple):
     unknown_since: datetime | None
     pool: str | None
     template: bool | None
+    exclusion: dict[str, Any] | None = None
 
 
 _SUMMARIZE = attrgetter(*GuestSummary._fields)
@@ -60,6 +61,8 @@ class ListedGuest(NamedTuple):
     node: str
     reported_by: str
     unknown_since: datetime | None
+    tags: str
+    exclusion: dict[str, Any] | None
 
 
 class DownGuest(NamedTuple):
@@ -97,6 +100,14 @@ def listed_guests(tx: Tx, teams: Collection[str]) -> list[ListedGuest]:
     chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None) & guests.c.template.is_not(True)
     query = select(*(guests.c[name] for name in ListedGuest._fields)).where(chosen)
     return list(map(ListedGuest._make, tx.connection.execute(query.order_by(guests.c.vmid, guests.c.id))))
+
+
+def maybe_excluded(tx: Tx, teams: Collection[str], tag: str) -> list[ListedGuest]:
+    """Return the teams' guests that have a stored exclusion, or a text among their tags."""
+    chosen = guests.c.team_id.in_(teams) & guests.c.gone_at.is_(None)
+    marked = guests.c.exclusion.is_not(None) | guests.c.tags.icontains(tag, autoescape=True)
+    query = select(*(guests.c[name] for name in ListedGuest._fields)).where(chosen, marked)
+    return list(map(ListedGuest._make, tx.connection.execute(query)))
 
 
 def all_guests(tx: Tx, teams: Collection[str]) -> list[Guest]:

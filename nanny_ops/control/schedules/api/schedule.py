@@ -22,6 +22,7 @@ from nanny_ops.control.http.router import Router
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import options
 from nanny_ops.control.schedules import calendar, own_window, schedule_service
+from nanny_ops.control.schedules import changes as schedule_changes
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import reading as schedule_reading
 from nanny_ops.control.schedules import view as schedule_view
@@ -215,6 +216,8 @@ async def replace_schedule(
 ) -> Schedule:
     """Replace the definition of a schedule; work that has started keeps the old one. Needs operator.
 
+    `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
+
     `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure` and `recheck_minutes`, unless
     ``careful`` is true and gives the schedule other careful defaults that it lacked.
     """
@@ -227,7 +230,7 @@ async def replace_schedule(
     changed = await _write(
         control, lambda tx, now: schedule_service.change(tx, person, shown.id, request, now, checked, night)
     )
-    return replace(changed, warnings=shown.warnings, preview=shown.preview, brief=shown.brief)
+    return replace(changed, warnings=shown.warnings, preview=shown.preview, brief=shown.brief, changes=shown.changes)
 
 
 @router.delete("/{schedule_id}", status_code=204, responses=REFUSED)
@@ -319,8 +322,14 @@ async def _check(control: State, person: Person, key: str, body: ScheduleDefinit
     request, night = replace(request, policy=policy), await _read_time(control, person, key, body)
 
     def check(tx: Tx) -> Checked:
+        old = None
+        if key:  # before the draft, which lets the transaction see the new time
+            stored = SCHEDULES.get_to_change(tx, person, key, request.team_id)
+            old = schedule_view.to_response(tx, stored, control.clock())
         schedule, revision = schedule_service.draft(tx, person, key, request, control.clock(), night=night)
         shown = _forecast(tx, schedule, control, preview=dry or bool(body.time or body.careful), night=night)
+        if old is not None:
+            shown = replace(shown, changes=schedule_changes.between(tx, old, shown, control.clock()))
         doubts = window_service.preview(night, control.clock(), 1).warnings if night else []
         return Checked(request, night, replace(shown, warnings=[*doubts, *(shown.warnings or ())]), revision)
 

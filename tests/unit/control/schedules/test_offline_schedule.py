@@ -67,6 +67,16 @@ def test_offline_run_is_adopted_after_an_outage_and_not_repeated(
     assert "web1" not in night.begun()
 
 
+def test_an_excluded_guest_leaves_the_copy_of_its_agent(night: ScheduledFleet, tmp_path: Path) -> None:
+    night.add(offline=True)
+    excluded = f"lxc:{night.machines['web1'].vmid}"
+    assert excluded in [order["target"] for order in issue(night, tmp_path)[0]["orders"]]
+    version = night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    night.report("web1", tags="web;no-patch")
+    assert version != night.database.read_now(lambda tx: offline_schedule.version(tx, AGENT, night.now))
+    assert excluded not in [order["target"] for held in issue(night, tmp_path) for order in held["orders"]]
+
+
 def test_cluster_nodes_get_no_offline_orders_and_take_turns(night: ScheduledFleet, tmp_path: Path) -> None:
     night.add_cluster("pair", ["left", "right"], {"app": ""})
     night.add(offline=True, select={"kinds": ["host"]})

@@ -1,0 +1,98 @@
+"""``nanny-ops guest exclude|include``, and the question before an excluded guest is patched by hand."""
+
+import sys
+from collections.abc import Sequence
+from dataclasses import asdict
+from datetime import timedelta
+from typing import Annotated, Any
+
+import msgspec
+import typer
+
+from nanny_ops.cli.operator.patching.patch_choice import split_values
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
+from nanny_ops.cli.terminal import exit_code as exit_codes
+from nanny_ops.cli.terminal import prompt
+from nanny_ops.cli.terminal.table import AsJson, print_lines, show
+from nanny_ops.client import Client
+from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.protocol.exclusion import Exclusion, GuestExclusion
+from nanny_ops.protocol.logic import exclusion_words
+from nanny_ops.protocol.text.clock import now, stamp
+
+Guests = Annotated[list[str], typer.Argument(metavar="GUEST", help="Names or numbers of guests.")]
+IGNORE_HELP = "Patch a guest that is left alone, this time only."
+
+
+def exclude(
+    names: Guests,
+    reason: Annotated[str, typer.Option(help="Why; shown with the guest.")] = "",
+    until: Annotated[
+        str, typer.Option("--until", "--expires-at", metavar="DATE", help="The end, such as 2027-01-07 (00:00 UTC).")
+    ] = "",
+    lifetime: Annotated[
+        int, duration("How long; 0 for no end.", "--for", "--expires-in", "--days", plain="d", high=100 * 366 * 86_400)
+    ] = 0,
+    as_json: AsJson = False,
+) -> None:
+    """Leave guests alone: no schedule patches them.
+
+    Neither does a rollout or a batch, also one that has started. The tag no-patch in Proxmox VE does the same.
+    """
+    if lifetime and until:
+        raise SettingsError("Give one of --until and --for.")
+    end = stamp(now() + timedelta(seconds=lifetime)) if lifetime else until
+    with connect() as client:
+        changed = [client.exclude_guest(key, reason, end) for key in _ids(client, names)]
+    _show(changed, as_json=as_json)
+    if not as_json:
+        numbers = " ".join(str(guest.vmid) for guest in changed)
+        print_lines(
+            [f"No schedule or fleet-wide patch installs updates there. To undo: nanny-ops guest include {numbers}"]
+        )
+
+
+def include(names: Guests, as_json: AsJson = False) -> None:
+    """Let schedules patch excluded guests again."""
+    with connect() as client:
+        changed = [client.include_guest(key) for key in _ids(client, names)]
+    _show(changed, as_json=as_json)
+    for guest in changed:
+        if guest.exclusion is not None:
+            raise Conflict(f"{guest.name} still gets no updates. {guest.exclusion.how_to_end(guest.vmid)}")
+
+
+def for_patch(guests: Sequence[dict[str, Any] | None], *, ignores: bool, may_ask: bool) -> dict[str, bool]:
+    """Return the field of a policy that patches these rows of the inventory; none if no guest is excluded.
+
+    It asks at a terminal unless ``ignores`` is set. Raises Conflict where it cannot ask.
+    """
+    lines = []
+    for guest in filter(None, guests):
+        found = (guest.get("upkeep") or {}).get("exclusion")
+        if found:
+            lines.append(f"{guest['name']} {msgspec.convert(found, Exclusion).describe()}.")
+    if not lines:
+        return {}  # a control plane before 0.5.0 does not know the field
+    if not ignores and not (may_ask and sys.stdin.isatty()):
+        raise Conflict(f"{' '.join(lines)} Nothing was changed; to patch it this once, add --ignore-exclusion.")
+    print_lines(lines, err=True)
+    if not ignores and not prompt.confirm("Patch anyway, this time only?", "--ignore-exclusion"):
+        typer.echo("Nothing was changed.", err=True)
+        raise typer.Exit(exit_codes.FAILED)
+    return {"ignore_exclusion": True}
+
+
+def _ids(client: Client, names: Sequence[str]) -> list[str]:
+    """Find all guests before one is changed. Raises NotFound, Conflict."""
+    known = client.inventory("guests", ALL)
+    return list(dict.fromkeys(pick(known, name, GUEST_NAMES, "guest")["id"] for name in split_values(names) or names))
+
+
+def _show(changed: Sequence[GuestExclusion], *, as_json: bool) -> None:
+    if as_json:
+        show([asdict(guest) for guest in changed], {}, as_json=True)
+    else:
+        print_lines(line for guest in changed for line in exclusion_words.describe(guest))

@@ -1,0 +1,20 @@
+"""What a change of a guest's exclusion has done, in plain words."""
+
+from nanny_ops.protocol.exclusion import GuestExclusion
+from nanny_ops.protocol.logic import plan_words
+from nanny_ops.protocol.text.plural import noun_for
+
+
+def describe(guest: GuestExclusion) -> list[str]:
+    """Return sentences on whether a guest is patched from now on."""
+    name = f"{guest.name} ({guest.vmid})"
+    if guest.exclusion is None and not guest.schedules:
+        return [f"{name} is not left alone, but no schedule patches it: none selects it, or each excludes it."]
+    if guest.exclusion is None:
+        return [
+            f"{name} is patched by the {noun_for(len(guest.schedules), 'schedule')} {plan_words.join(guest.schedules)}."
+        ]
+    lines = [f"{name} {guest.exclusion.describe()}."]
+    if guest.running:
+        lines.append("A patch of it has already begun, and is not interrupted.")
+    return lines

@@ -1,0 +1,237 @@
+"""An admin's second week with guests that are left alone, against the app with simulated agents."""
+
+import json
+import shlex
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+from typer.testing import CliRunner, Result
+
+from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
+from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.notifications import report
+from nanny_ops.cli.operator.patching import order, patch_now
+from nanny_ops.cli.operator.schedules import lost_exclusion, schedule
+from nanny_ops.client import Client
+from nanny_ops.control.fleet import left_alone
+from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.support.operator_client import sign_in_as, submit
+from tests.unit.control.batch_site import TEAM
+
+SHOP = "/api/proxmox/guests/guest-110"
+HOME = {"select": {"clusters": ["home"]}, "all": False}
+
+
+@pytest.fixture
+def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> SimulatedFleet:
+    """Return a second cluster with the guests shop (110), mail (111) and nginx (112), and a schedule for it."""
+    control = fleet.app.state.control
+    made = SimulatedFleet(control.database, now)
+    made.by_vmid.update(dict.fromkeys(range(100, 110)))  # the numbers of the first cluster are taken
+    made.add_cluster("home", ["n1"], {"shop": "", "mail": "", "nginx": ""})
+    for name in ("shop", "mail", "nginx"):
+        made.machines[name].seconds = 20
+    control.clock = lambda: made.now
+
+    def watch(*_: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        for _step in range(20):
+            made.run(20)
+            yield "", {}
+
+    monkeypatch.setattr(Client, "watch", watch)
+    for module in (guest_exclusion, status, updates, report, patch_now, schedule):
+        monkeypatch.setattr(module, "connect", order.connect)
+    said("schedule add week mon 02:00 --cluster home --no-careful --apply")
+    return made
+
+
+def typed(line: str, answer: str = "") -> Result:
+    return CliRunner().invoke(app, shlex.split(line), prog_name="nanny-ops", input=answer)
+
+
+def said(line: str) -> str:
+    done = typed(line)
+    assert done.exit_code == 0, (line, done.output, done.exception)
+    return " ".join(done.output.split())
+
+
+def refusal(line: str) -> str:
+    done = typed(line)
+    assert done.exit_code != 0, done.output
+    return f"{done.output} {done.exception}"
+
+
+def run_week(sim: SimulatedFleet) -> list[str]:
+    said("schedule run week")
+    sim.run(200)  # the operator's token must not expire
+    return sorted(sim.begun())
+
+
+def test_two_exclusions_hold_in_preview_status_report_and_run(sim: SimulatedFleet, fleet: TestClient) -> None:
+    said("guest exclude shop --reason 'the vendor updates it'")
+    said("guest exclude 111")
+    said("schedule change week sun 03:00")
+    assert "Left alone: mail, shop (excluded)" in said("schedule preview week")
+    assert fleet.get("/api/overview").json()["left_alone"].startswith("mail, shop (excluded)")
+    assert run_week(sim) == ["nginx"]
+    night = said("report")
+    assert "Left alone: mail, shop (excluded)" in night
+    assert night.count("shop") == 1
+    assert "the vendor updates it" in said("updates")
+
+
+def test_the_tag_excludes_in_any_case_and_outlasts_include(sim: SimulatedFleet) -> None:
+    sim.report("shop", tags="prod;No-Patch")
+    sim.report("mail", tags="no-patching")
+    assert "remove the tag no-patch" in refusal("guest include shop")
+    assert run_week(sim) == ["mail", "nginx"]
+
+
+def test_an_exclusion_that_ends_before_the_next_run_is_not_in_its_preview(sim: SimulatedFleet) -> None:
+    end = sim.now + timedelta(minutes=1)
+    said(f"guest exclude shop --until {end.isoformat()}")
+    assert "Left alone" not in said("schedule preview week")
+    assert sim.database.read_now(lambda tx: left_alone.excluded(tx, [TEAM], sim.now)) == {"guest-110"}
+    sim.run(61)
+    assert "shop" in run_week(sim)
+
+
+@pytest.mark.parametrize("by_tag", [False, True])
+def test_a_rollout_under_way_skips_a_guest_without_an_alarm(
+    sim: SimulatedFleet, fleet: TestClient, by_tag: bool
+) -> None:
+    key = sim.start(**HOME, rings=[{"concurrency": 1}])
+    sim.run(10)
+    if by_tag:
+        sim.report("nginx", tags="no-patch")
+    else:
+        said("guest exclude nginx")
+    sim.run(200)
+    assert sorted(sim.begun()) == ["mail", "shop"]
+    assert sim.get(key).outcome == "ok"
+    assert fleet.get(f"/api/reports/{key}").json()["severity"] == "success"
+    assert "Left alone: nginx (excluded)" in said(f"report {key}")
+
+
+@pytest.mark.parametrize("by_tag", [False, True])
+def test_an_order_that_waits_for_its_agent_is_withdrawn(sim: SimulatedFleet, fleet: TestClient, by_tag: bool) -> None:
+    key = sim.start(**HOME)
+    sim.silent.add("n1")
+    sim.run(1)
+    sim.silent.clear()
+    assert sim.targets(key)["shop"].state == "running"
+    if by_tag:
+        sim.report("shop", tags="no-patch")
+    else:
+        said("guest exclude shop")
+    sim.run(200)
+    assert sorted(sim.begun()) == ["mail", "nginx"]
+    assert fleet.get(f"/api/reports/{key}").json()["severity"] == "success"
+    assert "Left alone: shop (excluded)" in said(f"report {key}")
+
+
+def test_an_excluded_canary_is_replaced(sim: SimulatedFleet) -> None:
+    key = sim.start(**HOME, rings=[{"names": ["shop"]}])
+    said("guest exclude shop")
+    sim.run(200)
+    assert sorted(sim.begun()) == ["mail", "nginx"]
+    assert sim.get(key).outcome == "ok"
+
+
+def test_a_schedule_whose_guests_are_all_left_alone_does_not_fail(sim: SimulatedFleet, fleet: TestClient) -> None:
+    said("guest exclude shop mail nginx")
+    assert run_week(sim) == []
+    assert fleet.get("/api/schedules/week").json()["last_run"]["state"] == "open"
+
+
+def test_a_patch_by_hand_needs_its_own_option(sim: SimulatedFleet) -> None:
+    said("guest exclude shop --reason frozen")
+    assert "frozen" in refusal("patch shop --yes")
+    said("patch shop --dry-run")
+    assert sim.begun() == []
+    said("patch shop --yes --ignore-exclusion")
+    assert sim.begun() == ["shop"]
+
+
+def test_no_request_for_many_or_one_passes_an_exclusion(sim: SimulatedFleet, fleet: TestClient) -> None:
+    said("guest exclude shop")
+    terms = {"mode": "apply", "ignore_exclusion": True}
+    batch = fleet.post("/api/patch-batches", json={"order": terms, "dry": True, **HOME}).json()
+    assert [(item["name"], item["kept_by"]) for item in batch["skipped"]] == [("shop", "admin")]
+    assert fleet.post("/api/patches", json={"agent_id": "n1", "vmid": "110", "mode": "apply"}).status_code == 409
+    refused = fleet.post("/api/schedules", json={"name": "x", "time": "mon 02:00", "policy": terms})
+    assert "ignore_exclusion" in refused.text
+    assert refused.is_client_error
+
+
+@pytest.mark.parametrize("body", [{"expires_at": "2001-01-01"}, {"expires_at": "soon"}, {"until": "2031-01-01"}])
+def test_an_exclusion_with_a_wrong_end_is_refused(sim: SimulatedFleet, fleet: TestClient, body: dict[str, str]) -> None:
+    assert fleet.put(f"{SHOP}/exclusion", json=body).is_client_error
+    assert fleet.get(SHOP).json()["upkeep"].get("exclusion") is None
+
+
+def test_the_switch_of_the_page_is_for_operators_of_the_team(sim: SimulatedFleet, fleet: TestClient) -> None:
+    page = "/console/guests/guest-110"
+    for stranger in (sign_in_as(fleet, "viewer"), sign_in_as(fleet, "operator", "other")):
+        submit(stranger, "/console/guests", f"{page}/exclude", reason="mine")
+        assert fleet.get(SHOP).json()["upkeep"].get("exclusion") is None
+    console = sign_in_as(fleet, "operator")
+    assert f'action="{page}/exclude"' in console.get(page).text
+    submit(console, page, f"{page}/exclude", reason="<b>frozen")
+    assert "&lt;b&gt;frozen" in console.get(page).text
+    assert fleet.get(SHOP).json()["upkeep"]["kept_by"] == "admin"
+    submit(console, page, f"{page}/include")
+    assert fleet.get(SHOP).json()["upkeep"].get("exclusion") is None
+
+
+def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFleet) -> None:
+    assert "No longer patched: shop." in said("schedule change week --exclude-vmid 110")
+    second = said("schedule change week --exclude-vmid 111")
+    assert "Now also patched: shop." in second
+    assert "nanny-ops schedule change week --exclude-vmid 110,111" in second
+    assert "except 111" in said("schedule list")
+    assert max(map(len, typed("schedule list").output.splitlines())) <= 100
+
+
+def test_a_terminal_is_asked_before_a_guest_loses_its_exclusion(
+    sim: SimulatedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(lost_exclusion, "is_attended", lambda: True)
+    said("schedule change week --exclude-vmid 110")
+    assert typed("schedule change week --exclude-vmid 111", "n\n").exit_code == 1
+    assert fleet.get("/api/schedules/week").json()["exclude"]["vmids"] == [110]
+    assert typed("schedule change week --exclude-vmid 111", "y\n").exit_code == 0
+    assert fleet.get("/api/schedules/week").json()["exclude"]["vmids"] == [111]
+
+
+@pytest.mark.parametrize("line", ["schedule change week --exclude Shop", "patch mail --yes --exclude 110"])
+def test_a_guest_among_the_packages_is_refused(sim: SimulatedFleet, line: str) -> None:
+    assert "nanny-ops guest exclude shop" in refusal(line)
+
+
+def test_a_package_with_the_name_of_a_guest_is_only_warned_of(sim: SimulatedFleet, fleet: TestClient) -> None:
+    assert "nanny-ops guest exclude nginx" in said("schedule change week --exclude nginx")
+    assert fleet.get("/api/schedules/week").json()["policy"]["exclude"] == ["nginx"]
+
+
+def test_a_stray_number_is_no_time(sim: SimulatedFleet) -> None:
+    assert "commas" in refusal("schedule change week --exclude-vmid 110 5")
+
+
+def test_all_agree_on_the_next_run_after_a_skip_and_a_pause(sim: SimulatedFleet, fleet: TestClient) -> None:
+    said("schedule skip week")
+    draft = json.loads(typed("schedule edit week sun 04:00 --preview --json").stdout)
+    said("schedule change week sun 04:00")
+    stored = fleet.get("/api/schedules/week").json()
+    assert draft["next"] == stored["next"]
+    assert draft["skip_at"] == stored["skip_at"]
+    assert stored["skip_at"] < stored["next"]["start"]
+    said(f"schedule pause week --until {sim.now + timedelta(days=20):%F}")
+    (run,) = fleet.get("/api/overview").json()["next_runs"]
+    assert run["start"] == fleet.get("/api/schedules/week").json()["next"]["start"]
+    said("schedule pause week")
+    assert "schedule resume" in said("status")
+    said("schedule remove week --yes")
