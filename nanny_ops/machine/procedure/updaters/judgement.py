@@ -75,7 +75,7 @@ def judge(evidence: Evidence) -> UpdaterRun:
         has_moved=move is not None,
         is_half_done=bool(damage),
         is_idle=is_idle,
-        is_lead=_is_lead(evidence, cause, has_changed=bool(move or packages or damage), is_idle=is_idle),
+        is_lead=_is_lead(evidence, cause, has_changed=bool(move or damage), is_idle=is_idle),
         packages=packages,
     )
 
@@ -176,7 +176,7 @@ def _is_lead(evidence: Evidence, cause: Cause, *, has_changed: bool, is_idle: bo
     """Return whether the updater is a likelier cause of a broken guest than the packages of the same patch."""
     if has_changed:
         return True
-    if cause.why == "unproven":  # an ``update`` without a version file mostly upgrades packages, and it has found none
+    if cause.why == "unproven":  # an ``update`` without a version file mostly just upgrades packages
         return evidence.old.kind != COMMUNITY
     return not is_idle and cause.why not in _COMPLETE
 

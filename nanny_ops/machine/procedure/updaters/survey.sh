@@ -1,4 +1,4 @@
-# shellcheck shell=sh
+# shellcheck shell=sh disable=SC2016
 # Print a guest's updaters with their versions; none of them is run. With the argument "all", also print what an updater
 # may damage: the packages, and the entries of the folders in /opt. Each row has fields that tabs separate.
 # own_program.sh of the health check comes before this text.
@@ -62,7 +62,6 @@ list_own() {
 
 list_packages() {
     if command -v dpkg-query >/dev/null; then
-        # shellcheck disable=SC2016
         dpkg-query -W -f='package\t${Package}\t${Version}\t${db:Status-Status}\n' || exit
     elif [ -r "$root/lib/apk/db/installed" ]; then
         awk '/^P:/ { name = substr($0, 3) } /^V:/ { printf "package\t%s\t%s\tinstalled\n", name, substr($0, 3) }' "$root/lib/apk/db/installed"

@@ -91,6 +91,13 @@ def test_the_result_follows_from_versions_and_words(
     assert run.is_half_done is is_half_done
 
 
+def test_an_update_that_only_upgrades_packages_leaves_the_suspicion_to_them() -> None:
+    package = "package\tmosquitto\t{}\tinstalled\n"
+    run = judged(UPDATE + package.format(1), UPDATE + package.format(2), " ✔️ Done")
+    assert [change.name for change in run.packages] == ["mosquitto"]
+    assert not run.is_lead
+
+
 def test_a_spinner_and_colours_leave_one_plain_line() -> None:
     frames = "".join(f"\r\x1b[2K{frame} \x1b[33mBuilding\x1b[m" for frame in "⠋⠙⠹")
     assert transcript.lines_of(f"{frames}\nDone\n".encode()) == ["Building", "Done"]
