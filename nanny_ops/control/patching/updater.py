@@ -16,7 +16,7 @@ from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.agents.feature import UPDATERS
 from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import PatchReport, Suspect
 from nanny_ops.protocol.updater import LeftApplication, UpdaterPlan, as_package
 
 #: The version of a suspect whose updater has broken its guest before any new version was known.
@@ -90,12 +90,11 @@ def changes(report: PatchReport, status: Upkeep | None) -> list[PackageChange]:
     for result in report.updater_results:
         if not result.has_run or result.why in _NOT_THE_RELEASE:
             continue
-        if result.why in ("current", "same_version") and all(
-            one.name != as_package(result.name) for one in report.suspects
-        ):
-            continue
         version = result.version
         if version in ("", result.old_version):
+            # Without a new version it counts only if the failure lies in the application itself.
+            if Suspect(name=as_package(result.name), why="updater") not in report.suspects:
+                continue
             known = newest.get(result.name)
             version = known.newest if known and known.state == "pending" else UNKNOWN_VERSION
         found.append(PackageChange(name=as_package(result.name), version=version, old_version=result.old_version))
