@@ -9,8 +9,8 @@ from pathlib import Path
 from playwright.sync_api import Page
 
 from nanny_ops.errors import NannyError
-from nanny_ops.lab.demo import demo, demo_tour
-from nanny_ops.lab.demo.stage import EMAIL
+from nanny_ops.lab.demo import demo, demo_night, demo_tour
+from nanny_ops.lab.demo.stage import EMAIL, Stage
 from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.mounts import remove_tree
 from tests.support import browser, console_demo
@@ -32,7 +32,7 @@ def main() -> int:
                 page.set_default_timeout(90_000)
                 page.on("dialog", lambda dialog: dialog.accept())
                 page.request.post("/console/sign-in", form={"email": EMAIL, "password": stage.password})
-                _morning(page)
+                _morning(page, stage)
                 console_demo.plan_rollout(stage)
                 _work(page)
     except NannyError as error:
@@ -42,9 +42,11 @@ def main() -> int:
     return 0
 
 
-def _morning(page: Page) -> None:
+def _morning(page: Page, stage: Stage) -> None:
     page.goto("/console")
     _save(page, "overview")
+    page.goto(f"/console/orders/{_patch_of(stage, 'db1')}")
+    _save(page, "rollback", "#verdict")
     page.goto("/console/updates")
     _save(page, "updates")
     page.goto("/console/schedules")
@@ -55,6 +57,13 @@ def _morning(page: Page) -> None:
     _press(page, "db1")
     _save(page, "guest")
     page.emulate_media(color_scheme="light")
+
+
+def _patch_of(stage: Stage, name: str) -> str:
+    """Return the order that has patched a guest in the demo's night."""
+    rollout_id = stage.items(f"/api/schedules/{demo_night.SCHEDULE}/runs")[-1]["rollout_id"]
+    (target,) = (target for target in stage.items(f"/api/rollouts/{rollout_id}/targets") if target["name"] == name)
+    return str(target["orders"]["patch"])
 
 
 def _work(page: Page) -> None:

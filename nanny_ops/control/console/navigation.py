@@ -81,10 +81,10 @@ def entries_for(person: Person) -> list[Entry]:
     return [entry for entry in ENTRIES if person.teams_as(entry.role)]
 
 
-def menu_for(person: Person, in_use: Collection[str]) -> Menu:
-    """Return a person's menu; ``in_use`` is the result of the store."""
+def menu_for(person: Person, in_use: Collection[str], path: str) -> Menu:
+    """Return a person's menu, which shows the entry of the page at ``path``; ``in_use`` is the result of the store."""
     entries = entries_for(person)
-    shown = [entry for entry in entries if not entry.group or entry.used_by in in_use]
+    shown = [entry for entry in entries if not entry.group or entry.used_by in in_use or entry.covers(path)]
     return Menu(shown, [entry for entry in entries if entry not in shown])
 
 

@@ -20,6 +20,7 @@ from nanny_ops.control.console import asset, directory, display, navigation, ter
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
+from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
 
@@ -77,7 +78,8 @@ def zone_of(request: Request) -> tzinfo:
 
 def set_notice(request: Request, text: str) -> None:
     """Have the next page show a sentence. It is signed, since other ports of this host can set cookies too."""
-    value = quote(display.short(text, 250), errors="replace")
+    # A cookie holds 4,096 bytes; quoting makes up to 3 of a character of ASCII, and up to 12 of another.
+    value = quote(display.short(text, 1000 if text.isascii() else 250), errors="replace")
     browser.set_cookie(request, NOTICE_COOKIE, f"{_sign(request, value)}.{value}", 30)
 
 
@@ -135,5 +137,5 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
-TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms)
+TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms, schedule_words=schedule_words)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -1,14 +1,33 @@
 """Reports in the console."""
 
+from collections import Counter
+from dataclasses import replace
+from typing import NamedTuple
+
 from fastapi import Response
 
 from nanny_ops.control.console import directory
-from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.console.page import AsVisit, Visit, make_router
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.reports import api as report_api
+from nanny_ops.control.reports import results
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import TONE_OF, last_night
 
 router = make_router()
+#: Reports in the list beside one; each costs a few queries.
+LISTED = 10
+
+
+class ListedResult(NamedTuple):
+    """What the list says of a report."""
+
+    tone: str
+    words: str
 
 
 @router.get("/reports")
@@ -29,8 +48,28 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     listed = await report_api.list_reports(visit.person, visit.control, paging)
     if not report_id and (newest := last_night(listed.items)):
         report_id = newest.id
+    listed = replace(paging, limit=min(paging.limit, LISTED)).of(listed.items[:LISTED], listed.total)
     if not report_id:
         return visit.render("report.html", listed=listed, report=None)
     report = await report_api.get_report(report_id, visit.person, visit.control)
     sections = report.sections if full else report.in_brief()
-    return visit.render("report.html", listed=listed, report=report, sections=sections, tone=TONE_OF[report.severity])
+    found = await visit.control.database.read(
+        lambda tx: {item.id: _result(tx, visit, item.id) for item in listed.items}
+    )
+    tone = TONE_OF[report.severity]
+    return visit.render("report.html", listed=listed, results=found, report=report, sections=sections, tone=tone)
+
+
+def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
+    """Count the results of a report's targets, the worst first; building its text would read the whole fleet."""
+    subject = report_subject.get(tx, visit.person, report_id, visit.now)
+    children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
+    targets = [item for item in results.of_subject(tx, subject, children) if verdict_of(item).level != "skipped"]
+    if not targets:
+        state = subject.state or (subject.run.state if subject.run else "")
+        is_trouble = state in {"missed", "blocked", "failed", "halted"}
+        return ListedResult("bad", state) if is_trouble else ListedResult("plain", "nothing was patched")
+    targets.sort(key=lambda item: verdicts.LEVELS.index(verdict_of(item).level))
+    counts = [f"{number:,} {result}" for result, number in Counter(item.result for item in targets).items()]
+    words = dict.fromkeys([*counts, *verdicts.remarks(map(verdict_of, targets))])
+    return ListedResult(verdict_of(targets[0]).tone, ", ".join(words))

@@ -87,6 +87,8 @@ def choose_the_night(page: Page) -> None:
 
 def edit_the_schedule(page: Page) -> None:
     press(page, "Edit", "link")
+    for fold in ("#probes", "#rings", "#blackouts"):
+        page.locator(f"{fold} > summary").click()
     probe, ring = page.get_by_role("group", name="Probe 2"), page.get_by_role("group", name="Ring 1")
     probe.get_by_label("Kind").select_option("tcp")
     probe.get_by_label("Unit, port").fill("postgres")

@@ -75,6 +75,7 @@ def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
         *_missing_repositories(fleet, not_excluded),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
+        *_failing_heartbeats(fleet),
         *_findings(fleet),
         *_reboots(fleet, not_excluded),
         *_unknown_states(fleet, guests),
@@ -86,6 +87,11 @@ def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
 def silent_agents(fleet: Overview) -> list[Agent]:
     """Return the agents that do not report."""
     return [agent for agent in fleet.agents if agent.health_status != "healthy"]
+
+
+def open_fixes(fleet: Overview, entry: Entry) -> int:
+    """Return the number of a guest's security updates that the admin has not held back, or that are overdue."""
+    return entry.upkeep.waits.security - len(fleet.holds.of(entry.guest.id).security)
 
 
 def _outages(fleet: Overview) -> Iterator[Item]:
@@ -170,10 +176,7 @@ def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     """Yield the security updates, apart from those that the admin has held back and that are not overdue."""
-    fixes = {
-        entry.guest.id: entry.upkeep.waits.security - len(fleet.holds.of(entry.guest.id).security)
-        for entry in guests.exposed
-    }
+    fixes = {entry.guest.id: open_fixes(fleet, entry) for entry in guests.exposed}
     hosts = sum(
         guest_search.updates_of(host) == "security" and host.waits.security > len(fleet.holds.of(key).security)
         for key, host in fleet.hosts.items()
@@ -254,6 +257,11 @@ def _node_warnings(fleet: Overview) -> Iterator[Item]:
     for task in (task for task in fleet.failed_tasks if not (has_finding and task["kind"] in BACKUPS)):
         title = f"Task {short(task['kind'])} {short(task['about'])} failed on {short(task['node'])}"
         yield Item("warn", node_url(task["node"], task["cluster_name"]), title, task["status"], task["started_at"])
+
+
+def _failing_heartbeats(fleet: Overview) -> Iterator[Item]:
+    for failing in fleet.failing_heartbeats:
+        yield Item("warn", f"/console/notifications/{failing.id}", f"Heartbeat {failing.name} fails", failing.reason)
 
 
 def _findings(fleet: Overview) -> Iterator[Item]:

@@ -23,6 +23,7 @@ async def show_overview(visit: AsVisit) -> Response:
         fleet=found,
         steps=await first_steps.list_steps(visit, found, guests),
         guests=counts,
-        silent=attention.silent_agents(found),
+        not_excluded=counts.without(found.excluded),
+        on_hold={entry.guest.id for entry in counts.exposed if attention.open_fixes(found, entry) <= 0},
         problems=attention.list_items(found, counts),
     )

@@ -11,6 +11,7 @@ const scrolled = new WeakSet();
 
 function scrollNewOutputs() {
   for (const output of document.querySelectorAll("#stdout, #stderr")) {
+    if (output.closest("details:not([open])")) continue;
     if (!scrolled.has(output)) output.scrollTop = output.scrollHeight;
     scrolled.add(output);
   }
@@ -37,4 +38,5 @@ if (page.user) {
   setInterval(updateAges, 20_000);
   scrollNewOutputs();
   document.addEventListener("console:refreshed", scrollNewOutputs);
+  document.addEventListener("toggle", scrollNewOutputs, true);
 }

@@ -79,16 +79,22 @@ function addSelection({ target, formData }) {
   for (const value of selected) formData.append(name, value);
 }
 
+function unfold(field) {
+  for (let fold = field?.closest("details"); fold; fold = fold.parentElement.closest("details")) fold.open = true;
+}
+
 export function start() {
   document.addEventListener("input", onInput);
   document.addEventListener("click", onClick);
   document.addEventListener("click", copy);
   document.addEventListener("submit", onSubmit);
+  // A browser cannot point at a field that is folded away, and would refuse the form without a word.
+  document.addEventListener("invalid", ({ target }) => unfold(target), true);
   document.addEventListener("formdata", addSelection);
   document.addEventListener("console:refreshed", showSelection);
   for (const box of boxes()) if (box.checked) selected.add(box.value);
   showSelection();
   const invalid = document.querySelector("[aria-invalid=true]");
-  invalid?.closest("details")?.setAttribute("open", "");
+  unfold(invalid);
   invalid?.focus();
 }

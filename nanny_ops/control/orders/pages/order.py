@@ -18,9 +18,12 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.pages import patch_result
 from nanny_ops.control.orders.pages.output import read_progress
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.release_upgrades import api as release_upgrade_api
+from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import RebootRequest
@@ -115,15 +118,22 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
     def read(tx: Tx) -> dict[str, Any]:
         (row,) = order_history.with_names(tx, [order])
         detail = patch_kind.KIND.to_detail(tx, order, visit.now) if order.kind == "patch" else None
+        common: dict[str, Any] = {"row": row, "patch": detail, "is_by_hand": _is_by_hand(tx, order)}
         if detail is None:
-            return {"row": row, "patch": None, "left": [], "head": None}
+            return common | {"left": [], "head": None}
         head = patch_result.read(tx, visit.person, order, detail, visit.now)
-        return {"row": row, "patch": detail, "left": patch_review.count_skipped(tx, [order]), "head": head}
+        return common | {"left": patch_review.count_skipped(tx, [order]), "head": head}
 
     values = await visit.control.database.read(read)
     progress = await read_progress(visit, order) if order.kind == "patch" else None
     failure = Outcome(order.outcome) if order.outcome and order.outcome in set(Outcome) - GOOD else None
     return visit.render("order.html", **values, progress=progress, failure=failure)
+
+
+def _is_by_hand(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order belongs to the patch of one guest, whose rollout has no page of its own."""
+    parent = order_store.find(tx, order.parent_id) if order.parent_id else None
+    return parent is not None and parent.kind == "rollout" and request_of(parent).is_by_hand
 
 
 @router.get("/orders/{order_id}/packages.csv")

@@ -15,16 +15,25 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.text import duration
 
 RING_NUMBERS = ("percent", "concurrency", "max_failures", "max_failure_percent")
+_RULES = ("kinds", "tags", "names", "pools", "nodes")
 _NO_RING = dict.fromkeys(("takes", "name", "tags", "names", "bake", *RING_NUMBERS), "")
 
 
 def shown(base: ScheduleRequest, sent: FormData) -> dict[str, Any]:
-    """Return the rows of rings and probes, each with an empty one, and the VMIDs as text."""
+    """Return the rows of rings and probes, each with an empty one."""
     probes = [{"kind": probe.kind, "subject": probe_text.subject(probe)} for probe in base.policy.probes]
     return {
         "rings": with_empty_rows([_ring_row(ring) for ring in base.rings], _NO_RING, sent, "rings"),
         "probes": with_empty_rows(probes, {"kind": "", "subject": ""}, sent, "probes"),
+    }
+
+
+def rules(base: ScheduleRequest) -> dict[str, str]:
+    """Return the texts of the fields that select and exclude."""
+    texts = {name: ", ".join(getattr(base.select, name)) for name in _RULES}
+    return texts | {
         "vmids": _vmids(base.select),
+        "except_tags": ", ".join(base.exclude.tags),
         "except_vmids": _vmids(base.exclude),
     }
 
@@ -35,11 +44,11 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     values = {field.name: old[field.name] for field in fields(ScheduleRequest) if field.name != "window"}
     values |= {name: text(sent, name, str(old[name])) for name in ("name", "team_id", "reboot", "approvers")}
     values |= {name: text(sent, name, str(old[name])) for name in ("versions", "min_age_hours", "after_failure")}
-    rules = ("if_gone", "if_untested")
-    values |= {name: text(sent, name, old[name]) for name in rules}
+    of_tested = ("if_gone", "if_untested")
+    values |= {name: text(sent, name, old[name]) for name in of_tested}
     if values["versions"] != "tested":
-        values |= {name: getattr(RolloutTerms, name) for name in rules}
-    select = _select(sent, base.select, "", "kinds", "tags", "names", "pools", "nodes")
+        values |= {name: getattr(RolloutTerms, name) for name in of_tested}
+    select = _select(sent, base.select, "", *_RULES)
     policy = old["policy"] | {name: text(sent, name, old["policy"][name]) for name in ("mode", "protect")}
     policy |= {
         "backup_storage": text(sent, "backup_storage", base.policy.backup_storage),

@@ -1,7 +1,7 @@
 """One form that adds or changes a schedule, with its own window. Its preview makes all checks of the saving."""
 
 import re
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 from fastapi import Response
@@ -14,11 +14,13 @@ from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages import fields as schedule_fields
+from nanny_ops.control.schedules.pages import guest_table, ticks
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.pages import fields as window_fields
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 from nanny_ops.protocol.window import Blackouts, WindowRequest
 
@@ -65,6 +67,9 @@ async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Respons
     values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(old, sent))
     try:
         body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
+        guests = await _guests(visit, old, sent)
+        select, exclude = ticks.apply(sent, guests, body.select, body.exclude)
+        body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())
         if old is None:
             done = await schedule_api.create_schedule(body, person, control, Response(), dry)
         else:
@@ -72,9 +77,36 @@ async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Respons
     except ValidationFailed as error:
         raise _in_terms_of_form(error, sent) from None
     if not dry:
-        return visit.redirect(f"/console/schedules/{done.id}", f"Schedule {done.name} {'saved' if old else 'added'}.")
+        return visit.redirect(f"/console/schedules/{done.id}", _notice(done))
+    sent = _with_selection(sent, guests, done)
     visit.request.state.refused = FormState(sent)
     return await _render(visit, old, sent, done)
+
+
+def _notice(stored: Schedule) -> str:
+    if stored.changes is None:
+        return f"Schedule {stored.name} added."
+    return " ".join([f"Schedule {stored.name} saved.", *(stored.changes.lines or ["Nothing has changed."])])
+
+
+async def _guests(visit: Visit, old: Schedule | None, sent: FormData) -> list[ticks.Choice]:
+    """Return the guests to tick; none until a person with several teams has chosen one."""
+    teams = visit.person.teams_as("operator")
+    team_id = old.team_id if old else window_fields.text(sent, "team_id")
+    if not team_id and len(teams) == 1:
+        (team_id,) = teams
+    if team_id not in teams:
+        return []
+    base = _base(old, sent)
+    return await visit.control.database.read(lambda tx: ticks.choices(tx, team_id, base, visit.now))
+
+
+def _with_selection(sent: FormData, guests: list[ticks.Choice], preview: Schedule) -> FormData:
+    """Return the form with the selection of its preview, so that ticks and rules agree again."""
+    ticked = ticks.ticked(guests, preview.select, preview.exclude)
+    texts = schedule_fields.rules(preview) | {ticks.BEFORE: " ".join(ticked)}
+    kept = [(name, value) for name, value in sent.multi_items() if name not in {*texts, ticks.FIELD}]
+    return FormData([*kept, *texts.items(), *((ticks.FIELD, value) for value in ticked)])
 
 
 def _base(old: Schedule | None, sent: FormData) -> ScheduleRequest:
@@ -121,29 +153,19 @@ async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: S
     choices = {window.id: window.name for window in windows} | ({old.window_id: old.window} if old else {})
     if old and old.time:
         del choices[old.window_id]
+    guests = await _guests(visit, old, sent)
     return visit.render(
         "schedule_form.html",
         old=old,
         base=base,
+        guests=guests,
+        ticked=ticks.ticked(guests, base.select, base.exclude),
+        has_rule=ticks.has_rule(preview or base),
+        rules=schedule_fields.rules(base),
         rows=schedule_fields.shown(base, sent),
         time=window_fields.shown(await _own_window(visit, old), sent),
         windows=choices,
         preview=preview,
+        table=await guest_table.rows(visit, preview) if preview else [],
         warnings=plan_words.unsaid(preview.warnings or (), preview.preview or ()) if preview else [],
-        is_usual=_is_usual(old, preview, base) and not (sent and preview is None),
-    )
-
-
-def _is_usual(old: Schedule | None, preview: Schedule | None, base: ScheduleRequest) -> bool:
-    """Return whether a new schedule has the careful defaults, so that its options stay folded away."""
-    if old is not None or preview is None:
-        return old is None
-    names = ("mode", "protect", "backup_storage", "probes", "security_only", "exclude", "restart_services", "rehearse")
-    same = all(
-        getattr(preview.policy, name) == getattr(base.policy, name)
-        for name in (*names, "update_images", "run_updaters", "keep_backups")
-    )
-    terms = ("rings", "reboot", "approvers", "versions", "if_gone", "if_untested", "min_age_hours", "after_failure")
-    return same and all(
-        getattr(preview, name) == getattr(base, name) for name in (*terms, "halt_on", "recheck_minutes")
     )

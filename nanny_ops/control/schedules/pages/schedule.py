@@ -12,6 +12,7 @@ from nanny_ops.control.console import view as console_view
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.schedules.api import schedule as schedule_api
+from nanny_ops.control.schedules.pages import guest_table
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.schedule import CalendarEntry, ScheduleRunRequest
@@ -49,7 +50,10 @@ async def show_schedule(visit: AsVisit, schedule_id: str, paging: Paging, month:
     warnings = plan_words.unsaid(schedule.warnings or (), schedule.preview or ())
     runs = await schedule_api.list_schedule_runs(schedule.id, visit.person, visit.control, paging)
     calendar = await _calendar(visit, month, schedule.id)
-    return visit.render("schedule.html", schedule=schedule, window=window, warnings=warnings, runs=runs, **calendar)
+    table = await guest_table.rows(visit, schedule)
+    return visit.render(
+        "schedule.html", schedule=schedule, window=window, table=table, warnings=warnings, runs=runs, **calendar
+    )
 
 
 @router.post("/schedules/{schedule_id}/pause")

@@ -18,7 +18,7 @@ def test_events_and_the_audit_log_have_names(fleet: TestClient) -> None:
     events, audit = (
         " ".join(re.sub("<.*?>", " ", admin.get(f"/console/{name}").text).split()) for name in ("events", "audit")
     )
-    assert "Patch ended web1 pve1 ok 1 package changed" in events
+    assert "Patch ended web1 pve1 completed 1 package changed" in events
     assert "Package held nginx vendor scope: fleet · by: op@example.com" in events
     assert "patch.create Patch of web1" in audit
     assert re.findall(r"[0-9a-f-]{24,}|\d\dT\d\d:", events + audit) == []

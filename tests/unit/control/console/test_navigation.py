@@ -38,8 +38,11 @@ def test_the_menu_shows_eight_entries_and_keeps_all_others_below_more(fleet: Tes
     assert [*shown, *folded] == [entry.label for entry in ENTRIES if entry.role == "viewer"]
 
 
-def test_more_is_open_on_a_page_below_it(console: TestClient) -> None:
-    assert menu(console, "/console/tokens")[2]
+def test_a_page_below_more_shows_its_own_entry_and_leaves_the_rest_folded(console: TestClient) -> None:
+    shown, folded, is_open = menu(console, "/console/tokens")
+    assert shown[-1] == "Tokens"
+    assert "Tokens" not in folded
+    assert not is_open
 
 
 def test_an_entry_is_shown_once_it_is_used_by_the_own_team(fleet: TestClient, console: TestClient) -> None:

@@ -20,7 +20,7 @@ from tests.unit.control.batch_site import TEAM
 def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
     page = console.get("/console").text
     assert "Updates unknown for 6 guests" in page
-    assert "<span>Security updates</span> <strong>?</strong>" in page
+    assert "</strong> up to date" not in page
     assert "Nothing needs attention" not in page
 
 
@@ -112,4 +112,15 @@ def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient)
 
 def test_guest_count_of_one_is_singular(console: TestClient, fleet: TestClient) -> None:
     Reporter(fleet).finish(place_patch(fleet), "openssl")
-    assert "<strong>1</strong> <small>guest affected</small>" in console.get("/console").text
+    assert "Security updates for 1 guest<" in console.get("/console").text
+
+
+def test_the_fixes_of_an_excluded_guest_are_counted_apart(console: TestClient, fleet: TestClient) -> None:
+    Reporter(fleet).finish(place_patch(fleet), "openssl")
+    fleet.post(
+        "/api/schedules", json={"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
+    ).raise_for_status()
+    page = console.get("/console").text
+    assert "<strong>1</strong> with fixes that you hold or exclude<" in page
+    assert "with security updates<" not in page
+    assert "Security updates for" not in page

@@ -64,11 +64,36 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
         reported=reported,
     )
     page = patched(console, fleet, sim)
-    order = ("It was rolled back.", "shop.service said: ", "No cart", "Suspect: shop 2", "Next: ", "Starting.")
+    order = ("It was rolled back.", "shop.service has failed", "No cart", "shop 2 (", "runs as before", "Install the 1")
     assert sorted(order, key=page.index) == list(order)
+    head = page.partition('id="evidence"')[0]
+    assert [head.count(words) for words in order] == [1] * len(order)
+    assert re.search(r"<details open>\s*<summary><bdi>shop.service", page)
+    assert "shop.service has failed" not in page.partition('id="evidence"')[2].partition('id="internals">')[0]
     assert "/rollback" not in page
+    assert "rollout-" not in page
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
     assert "Suspect: shop 2" in attention["Patch of shop: rolled back"]
+
+
+def test_a_failed_patch_does_not_describe_a_guest_that_was_patched_again(
+    console: TestClient, fleet: TestClient, sim: SimulatedFleet
+) -> None:
+    vars(sim.machines["shop"]).update(outcome="rolled_back", reported={"rolled_back": True})
+    assert "runs as before" in patched(console, fleet, sim)
+    failed = next(job.order.id for job in sim.jobs if job.kind == "apply")
+    vars(sim.machines["shop"]).update(outcome="ok", reported={}, packages={"zlib": "2"})
+    patched(console, fleet, sim)
+    page = console.get(f"/console/orders/{failed}").text
+    assert "runs as before" not in page
+    assert "patched again" in page
+
+
+def test_the_list_of_reports_has_the_result_of_each(console: TestClient, sim: SimulatedFleet) -> None:
+    sim.machines["shop"].outcome = "rolled_back"
+    sim.start(select={"names": ["shop"]}, all=False)
+    sim.run(400)
+    assert "<small>1 rolled back</small>" in console.get("/console/reports").text.partition("All reports")[2]
 
 
 def test_an_update_that_is_kept_back_names_the_package_in_its_way_and_why_that_stays(

@@ -1,5 +1,6 @@
 """Adding, changing and deleting a schedule."""
 
+import re
 from typing import Any
 
 from fastapi.testclient import TestClient
@@ -16,7 +17,14 @@ FORM = {
 
 def send(console: TestClient, page: str = PAGE, **changes: Any) -> Any:
     """Send a form as a browser does: with all that it shows."""
-    return submit(console, page, page, **fields_of(console.get(page).text, page) | changes)
+    return send_again(console, page, console.get(page).text, **changes)
+
+
+def send_again(console: TestClient, page: str, shown: str, **changes: Any) -> Any:
+    """Send the form of a page that the browser has already."""
+    before = re.search(r'name="guests_before" value="([^"]*)"', shown)
+    hidden = {"guests_before": before[1]} if before else {}
+    return submit(console, page, page, **fields_of(shown, page) | hidden | changes)
 
 
 def windows(fleet: TestClient) -> list[str]:

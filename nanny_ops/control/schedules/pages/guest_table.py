@@ -1,0 +1,96 @@
+"""The next run of a schedule as a table of its guests."""
+
+from dataclasses import dataclass, field, fields
+from datetime import datetime
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.console.page import Visit
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol.patch_batch import Skipped
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.schedule import Schedule
+from nanny_ops.protocol.text.plural import at_least, counted
+
+_LEFT_OUT = {"excluded": "Excluded from this schedule.", "stopped": "Not running."}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Row:
+    """What the next run does with a guest; ``protection`` is empty if nothing is installed."""
+
+    name: str
+    node: str
+    turn: str
+    tone: str = "plain"
+    updates: str = ""
+    protection: str = ""
+    notes: list[str] = field(default_factory=list)
+
+
+async def rows(visit: Visit, schedule: Schedule) -> list[Row]:
+    """Return the guests in their order, then those left out; none if no plan can be made, as the preview then says."""
+    if schedule.maintenance:
+        return []
+    terms = {term.name: getattr(schedule, term.name) for term in fields(RolloutTerms)}
+    request = RolloutRequest(**terms, name=schedule.name, team_id=schedule.team_id)
+    # A viewer sees the plan too, and a run has the rights of its team.
+    operator = Person(visit.person.id, "", "", is_admin=False, roles={schedule.team_id: "operator"})
+    start = visit.now
+    if schedule.next and not schedule.starts_now:
+        start = max(start, datetime.fromisoformat(schedule.next.start))
+    try:
+        plan = await visit.control.database.read(
+            lambda tx: rollout_kind.preview(tx, operator, request, visit.now, start)
+        )
+    except NannyError:
+        return []
+    planned = [_planned(plan, ring, target) for ring in plan.rings for target in ring.targets]
+    return [*planned, *(_left_out(item) for item in plan.skipped if item.why not in {"gone", "template"})]
+
+
+def _planned(plan: RolloutPlan, ring: PlannedRing, target: PlannedTarget) -> Row:
+    installs = plan.request.policy.mode == "apply"
+    turn = "patch" if installs else "dry run"
+    if target.canary and ring is not plan.rings[-1]:
+        turn += " first, as the canary"
+    elif len(plan.rings) > 1:
+        turn += " first" if ring is plan.rings[0] else " next"
+    notes = []
+    if target.held_back:
+        notes.append(f"Held back: {', '.join(f'{item.name} {item.version}' for item in target.held_back)}.")
+    if target.reboot == "yes":
+        notes.append("A reboot is expected.")
+    if target.doubt:
+        notes.append(target.doubt)
+    protection = target.protection if installs else ""
+    return Row(
+        name=target.name,
+        node=target.node,
+        turn=turn,
+        tone="busy",
+        updates=_updates(target),
+        protection=protection,
+        notes=notes,
+    )
+
+
+def _updates(target: PlannedTarget) -> str:
+    parts = []
+    if target.packages is None:
+        parts.append("Not checked yet")
+    elif target.packages:
+        parts.append(counted(len(target.packages), "update"))
+        if security := sum(bool(package.security) for package in target.packages):
+            unrated = sum(package.security is None for package in target.packages)
+            parts.append(f"{at_least(security, unrated)} for security")
+    if target.image_updates:
+        parts.append(counted(len(target.image_updates), "image"))
+    parts += [f"the application {name}" for name in target.application_updates]
+    return ", ".join(parts) or "None at present"
+
+
+def _left_out(item: Skipped) -> Row:
+    if item.kept_by:
+        return Row(name=item.name, node=item.node, turn="left alone", notes=[item.reason])
+    return Row(name=item.name, node=item.node, turn="left out", notes=[_LEFT_OUT.get(item.why, item.reason)])
