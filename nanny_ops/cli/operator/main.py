@@ -1,6 +1,5 @@
 """``nanny-ops``: the operators' command line. One sub-command per noun, loaded when it is called."""
 
-import difflib
 import importlib
 import os
 import sys
@@ -12,6 +11,7 @@ from nanny_ops import __version__
 from nanny_ops.cli import missing_extra
 from nanny_ops.cli.operator.support import completion, shell
 from nanny_ops.cli.operator.support.command_group import HELP_ALL, NounGroup
+from nanny_ops.cli.operator.support.hints import command_hint, option_hint, typed_line
 from nanny_ops.cli.operator.support.option_name import with_option_names
 from nanny_ops.cli.terminal.exit_code import OPERATOR, exit_code
 from nanny_ops.errors import LoginFailed, NannyError, SettingsError, Unauthorized, Unreachable
@@ -127,23 +127,12 @@ EVERYDAY: dict[str, dict[str, str]] = {
     },
     "Set up": {
         "join": "Print the command that joins a node.",
+        "notification add": "Get the report by mail, push or chat.",
         "login": "Sign in to a control plane.",
     },
 }
 #: Command names of earlier releases; they work, and no help shows them.
 ALIASES = {"exception": "hold", "pending": "updates", "upkeep": "updates", "update": "agent-update"}
-#: Words that people try, with the command that does what they mean.
-MEANT = {
-    **dict.fromkeys(("rollback", "roll-back", "undo", "revert"), "snapshot rollback GUEST"),
-    **dict.fromkeys(("upgrade", "install"), "patch GUEST"),
-    **dict.fromkeys(("diagnose", "debug"), "investigate GUEST"),
-    **dict.fromkeys(("list", "ls"), "guest list"),
-    **dict.fromkeys(("docker", "compose", "images"), "image list"),
-    **dict.fromkeys(("log", "logs"), "patch log GUEST"),
-    **dict.fromkeys(("readiness", "releases", "dist-upgrade"), "release-upgrade"),
-    "restart": "reboot GUEST",
-    "unhold": "hold remove PACKAGE",
-}
 INSTALL, SHOW = "--install-completion", "--show-completion"
 #: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
 MAIN = {"--team": " NAME", "--ca-file": " FILE"}
@@ -169,8 +158,7 @@ class Nouns(NounGroup):
         if cmd_name not in NOUNS and ctx.resilient_parsing:  # completion, which then offers nothing
             raise SettingsError(f"No such command '{cmd_name}'.")
         if cmd_name not in NOUNS:
-            near = [MEANT[cmd_name]] if cmd_name in MEANT else difflib.get_close_matches(cmd_name, NOUNS, n=1)
-            ctx.fail(f"No such command '{cmd_name}'." + (f" Did you mean '{near[0]}'?" if near else ""))
+            ctx.fail(f"No such command '{cmd_name}'.")
         name, _, attribute = NOUNS[cmd_name][0].partition(":")
         try:
             module = importlib.import_module(name)
@@ -183,6 +171,18 @@ class Nouns(NounGroup):
                 param.hidden or INSTALL in param.opts or SHOW in param.opts
             )  # of 'login'; the program has them
         return command
+
+    def check_command(self, ctx: Any, args: list[str]) -> None:
+        """Fail with a hint for an unknown option before the command; ``resolve_command`` checks the command."""
+        line = typed_line.read(self.get_params(ctx), args)
+        if line.unknown and not line.arguments:
+            ctx.fail(option_hint.before_command(ctx, line.unknown))
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        """Return the command that a line begins with, or fail with a hint."""
+        if args[0] not in {*NOUNS, *ALIASES} and not ctx.resilient_parsing:
+            ctx.fail(f"No such command '{typed_line.shown(args[0])}'. {command_hint.for_noun(ctx, args)}")
+        return super().resolve_command(ctx, args)
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the everyday commands on one screen, or all commands and options; none of them is loaded."""
@@ -209,7 +209,9 @@ class Nouns(NounGroup):
         return completion.items({name: about for name, (_, about) in NOUNS.items()}, incomplete)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Also accept the name of a shell after the completion options."""
+        """Also accept the name of a shell after the completion options, and the usual ways to ask for the version."""
+        if args in (["version"], ["-v"], ["-V"]):
+            args = ["--version"]
         if args[:1] in ([INSTALL], [SHOW]) and args[1:2] and args[1] in shell.SCRIPTS:
             complete(args[0], args[1])
         return super().parse_args(ctx, args)

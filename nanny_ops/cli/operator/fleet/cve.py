@@ -24,7 +24,7 @@ from nanny_ops.protocol.text.clock import now, stamp
 
 app = Noun(
     "Known vulnerabilities in installed packages.",
-    cls=with_default("list", before_argument="show"),
+    cls=with_default("list", before_argument="show", argument=r"(?i:.*cve)|\W*\d"),
     no_args_is_help=False,
 )
 CveId = Annotated[str, typer.Argument(metavar="CVE", help="Its id, such as CVE-2024-6387.")]

@@ -35,7 +35,7 @@ class RunByDefault(NounGroup):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Insert the command where none is named."""
-        named = not args or args[0] in self.commands or args[0] in ctx.help_option_names
+        named = not args or args[0] in self.commands or args[0] in {"-h", *ctx.help_option_names}
         return super().parse_args(ctx, args if named else ["run", *args])
 
 

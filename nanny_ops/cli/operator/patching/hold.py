@@ -4,17 +4,30 @@ import shlex
 import sys
 from dataclasses import asdict
 from datetime import timedelta
-from difflib import get_close_matches
 from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
-from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, printable, show, show_one
+from nanny_ops.cli.operator.support.hints import command_hint
+from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick, suggestion
+from nanny_ops.cli.terminal.table import (
+    AsJson,
+    Column,
+    Extra,
+    Limit,
+    Note,
+    age,
+    is_window,
+    moment,
+    printable,
+    show,
+    show_one,
+)
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
@@ -24,44 +37,68 @@ from nanny_ops.protocol.text.clock import now, stamp
 class HoldGroup(NounGroup):
     """The commands of ``hold``; a package in place of one gets a hint."""
 
-    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the command line; a word that resembles no command is taken for a package."""
-        word = args[0] if args and not ctx.resilient_parsing else "-"
-        if word in {"release", "unhold", "delete", "rm"}:
-            ctx.fail(f"To end a hold, write 'nanny-ops hold remove {printable(shlex.join(args[1:2])) or 'PACKAGE'}'.")
-        if not (word.startswith("-") or get_close_matches(word, list(self.commands), cutoff=0.75)):
+    def check_command(self, ctx: Any, args: list[str]) -> None:
+        """Take a word that resembles no command for a package."""
+        word = args[0]
+        if not (word.startswith("-") or word in self.commands or command_hint.for_verb(ctx, args)):
             ctx.fail(f"To hold a package, write: nanny-ops hold add {printable(shlex.quote(word))} --reason REASON")
-        return super().parse_args(ctx, args)
+        super().check_command(ctx, args)
 
 
-def _hold_id(typed: str) -> str:
+def _hold_id(client: Client, typed: str, where: str) -> str:
     """Return the id of the hold of a package, or with a prefix; the hold of a user goes before a schedule's."""
-    if typed and not short_id.FULL_ID.fullmatch(typed):
-        with connect() as client:
-            active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-        named = [hold for hold in active if typed in (hold.package, hold.label)]
-        if not named and (key := short_id.match(typed, [hold.id for hold in active if hold.version])):
-            return key
-        if named and all(hold.version for hold in named):
-            if len(named) > 1:
-                listed = ", ".join(f"{hold.id} ({hold.label})" for hold in named)
-                raise Conflict(f"Several versions of '{typed}' are held back; give one of these ids: {listed}.")
-            return named[0].id
-        there = [hold.package for hold in active if typed in hold.applies_to.replace(",", " ").split()]
-        if there and not named:
-            raise NotFound(f"There is no hold '{typed}'. Give the name of a package held there: {', '.join(there)}.")
-    return str(short_id.prefix_callback("package-exceptions")(typed))
+    if short_id.FULL_ID.fullmatch(typed):
+        return typed
+    active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
+    named = [hold for hold in active if typed in (hold.package, hold.label)]
+    if not named:
+        return _unnamed(typed, active)
+    there = [hold for hold in named if not where or where in _places(hold)]
+    if not there:
+        raise NotFound(f"'{typed}' is not held for {where}. {_choices(named)}")
+    chosen = [hold for hold in there if not hold.version] or there
+    if len(chosen) > 1:
+        raise Conflict(f"'{typed}' has {len(chosen)} holds. {_choices(chosen)}")
+    return chosen[0].id
+
+
+def _unnamed(typed: str, active: list[PackageException]) -> str:
+    """Return the id for a word that is no held package: a prefix of an id, or the package of an ended hold."""
+    if key := short_id.match(typed, [hold.id for hold in active if hold.version]):
+        return key
+    if there := [hold.package for hold in active if typed in _places(hold)]:
+        raise NotFound(f"There is no hold '{typed}'. Give the name of a package held there: {', '.join(there)}.")
+    key = str(short_id.prefix_callback("package-exceptions")(typed))
+    if key == typed and (near := suggestion(typed, (hold.package for hold in active))):
+        raise NotFound(f"There is no hold '{typed}'.{near}")
+    return key
+
+
+def _places(hold: PackageException) -> list[str]:
+    """Return the words by which ``--where`` finds a hold: its guests or host, its tag, or ``team``."""
+    if hold.tag:
+        return [hold.tag]
+    if hold.scope == "fleet" and not hold.version:
+        return ["team"]
+    return hold.applies_to.replace(",", " ").split()
+
+
+def _choices(holds: list[PackageException]) -> str:
+    """Return how to name each of several holds; only those that nothing else tells apart need their ids."""
+    names = [shlex.join([hold.label, "--where", *_places(hold)[:1]]) for hold in holds]
+    unique = [name if names.count(name) == 1 else hold.id for name, hold in zip(names, holds, strict=True)]
+    return f"Give one of these: {'; '.join(unique)}"
 
 
 app = Noun("Hold packages back.", cls=HoldGroup)
 COLUMNS: dict[str, Column] = {
-    "hold": "id",
     "package": "label",
-    "where": "where",
-    "by": "held_by",
+    "held for": "where",
+    "held by": "held_by",
     "ends": "ends",
-    "why": "reason",
-    "made": Extra(("created_at", age)),
+    "reason": Note("reason"),
+    "created": Extra(("created_at", age)),
+    "id": Extra("id"),
 }
 PROPOSAL_COLUMNS: dict[str, Column] = {
     "package": "package",
@@ -70,7 +107,17 @@ PROPOSAL_COLUMNS: dict[str, Column] = {
     "pending on": "waiting",
     "to hold it": "command",
 }
-Key = Annotated[str, typer.Argument(metavar="HOLD", help="The package, or the id of its hold.", callback=_hold_id)]
+Key = Annotated[str, typer.Argument(metavar="HOLD", help="The package, or the id of its hold.")]
+Where = Annotated[
+    str,
+    typer.Option(
+        "--where",
+        "--guest",
+        "--host",
+        "--tag",
+        help="If it has several holds: the name of the guest, host or tag; or team.",
+    ),
+]
 
 
 @app.command("add")
@@ -95,11 +142,13 @@ def add(
     until = stamp(now() + timedelta(seconds=lifetime)) if lifetime else expires_at
     with connect() as client:
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
+        guest_as_package.check(client, [package], is_quiet=bool(guest))
         created = client.add_exception(body)
     if as_json:
         show_one(asdict(created), as_json=True)
     else:
-        typer.echo(created.id)
+        if not is_window():  # for scripts; people release a hold by its package
+            typer.echo(created.id)
         where = f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "everywhere"
         end = f"until {moment(created.expires_at)} UTC" if created.expires_at else "until 'nanny-ops hold remove'"
         print(printable(f"{created.package} stays at its version {where}, {end}."), file=sys.stderr)
@@ -137,29 +186,32 @@ def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
 
 
 @app.command("show")
-def show_exception(exception: Key, as_json: AsJson = False) -> None:
+def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -> None:
     """Show one hold."""
     with connect() as client:
-        found = client.exception(exception)
-    show_one(asdict(found) if as_json else _row(found), as_json=as_json)
+        found = client.exception(_hold_id(client, exception, where))
+    show_one(asdict(found) if as_json else _summary(found), as_json=as_json)
 
 
 @app.command("remove")
-def remove(exception: Key) -> None:
+def remove(exception: Key, where: Where = "") -> None:
     """Release a hold, also one of a schedule; running orders keep it."""
     with connect() as client:
-        ended = client.remove_exception(exception)
+        ended = client.remove_exception(_hold_id(client, exception, where))
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
     others = [hold for hold in active if hold.package == ended.package]
     if ended.version:
         following = "" if others else f" The next run installs it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following}"))
     else:
-        typer.echo(f"{ended.package} is no longer held back by {ended.id}.")
+        typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
     print_affected_orders(ended, "no longer leaves")
     for hold in others:
         still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"
-        typer.echo(printable(f"{still}; '{hold.release_command}' releases it."), err=True)
+        command = ["nanny-ops", "hold", "remove", hold.package]
+        if len(others) > 1:
+            command += ["--where", *_places(hold)[:1]]
+        typer.echo(printable(f"{still}; to release it, run: {shlex.join(command)}"), err=True)
 
 
 def print_affected_orders(changed: PackageException, effect: str) -> None:
@@ -188,6 +240,19 @@ def _json_row(hold: PackageException) -> dict[str, Any]:
     ended = "removed" if hold.removed_at else "" if hold.active else "expired"
     lasting = f"when {hold.ends_with}" if hold.version else "when removed"
     return {**asdict(hold), "where": f"{hold.scope} {named}".strip(), "ends": ended or age(hold.expires_at) or lasting}
+
+
+def _summary(hold: PackageException) -> dict[str, Any]:
+    """Return the main fields of a hold; --json has the rest."""
+    row = _row(hold)
+    return {
+        "package": hold.label,
+        "held for": row["where"],
+        "held by": hold.held_by,
+        "reason": hold.reason,
+        "created": hold.created_at,
+        "ends": row["ends"],
+    }
 
 
 def _row(hold: PackageException) -> dict[str, Any]:

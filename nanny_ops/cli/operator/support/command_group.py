@@ -1,4 +1,4 @@
-"""Shared by all commands of ``nanny-ops``: short help, ``--wide`` beside ``--json``, hints for empty lists."""
+"""Shared by all commands of ``nanny-ops``: short help, ``--wide`` beside ``--json``, hints for mistakes."""
 
 import copy
 import re
@@ -12,8 +12,10 @@ from typer.core import TyperCommand, TyperGroup
 from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
+from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
 from nanny_ops.cli.terminal import layout
 from nanny_ops.cli.terminal.table import VIEW, View
+from nanny_ops.errors import NotFound
 
 #: Lines of a default terminal; groups of options that do not fit are listed by name only.
 SCREEN = 24
@@ -43,26 +45,9 @@ PLURALS = {
     **{f"nanny-ops {noun} list": "hosts or guests" for noun in ("updates", "pending", "upkeep")},
     "nanny-ops exception list": "holds",
 }
-_BY_NUMBER = {"--guest": "A rollout selects guests with --vmid or --name."}
-#: By command: options of its neighbours that people try with it, and what to type instead. The empty one stands for
-#: an argument where it takes none.
-MISPLACED = {
-    "patch now": {
-        **dict.fromkeys(("--guest", "--vmid"), "Name guests without an option, as in 'nanny-ops patch 101 102'."),
-        **dict.fromkeys(("--careful", "--apply", "--watch"), "It installs carefully and waits; leave the option out."),
-        **dict.fromkeys(("--all", "--tag"), "Patch a selection with 'nanny-ops rollout start --careful'."),
-    },
-    "patch run": {"": "Name a guest with --guest, or leave out 'run', as in 'nanny-ops patch 101'."},
-    "rollout start": _BY_NUMBER,
-    "rollout plan": _BY_NUMBER,
-}
-#: By noun: the verbs of a noun with a similar name, and what to type instead.
-MISTAKEN = {
-    "release": dict.fromkeys(
-        ("check", "run", "upgrade"),
-        "'release' has the releases of the agent; for those of Debian, use 'nanny-ops release-upgrade check' or 'run'.",
-    )
-}
+#: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
+ARGUMENTS = "arguments"
+YES = ("--yes", "-y")
 
 
 class Noun(typer.Typer):
@@ -88,10 +73,24 @@ class NounGroup(TyperGroup):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the options before the command; none loses a value."""
-        if args and not ctx.resilient_parsing and (advice := MISTAKEN.get(ctx.info_name, {}).get(args[0])):
-            ctx.fail(f"No such command '{args[0]}'. {advice}")
+        if args[:1] in (["-h"], ["help"]):
+            args = [*args[1:], "--help"]
+        if args and not ctx.resilient_parsing:
+            self.check_command(ctx, args)
         repetition.check_options(self, ctx, args)
         return super().parse_args(ctx, args)
+
+    def check_command(self, ctx: Any, args: list[str]) -> None:
+        """Fail with a hint unless the line begins with one of the commands, or with an option of the group."""
+        first = args[0]
+        verbs = self.list_commands(ctx)
+        if first in verbs or first in self.commands or first in typed_line.options_of(self.get_params(ctx)):
+            return
+        if first.startswith("-"):
+            example = typed_line.quoted(*typed_line.path_of(ctx), "list" if "list" in verbs else "COMMAND", *args)
+            ctx.fail(f"Options follow a command, as in {example}. The commands are: {', '.join(verbs)}.")
+        hint = command_hint.for_verb(ctx, args) or command_hint.other_verbs(ctx, args)
+        ctx.fail(f"No such command '{typed_line.shown(first)}'. {hint}")
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text."""
@@ -110,11 +109,19 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
 
     class DefaultVerb(NounGroup):
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-            is_for_group = args[0] in {"--help", *self.commands} if args else self.no_args_is_help
+            is_for_group = args[0] in {"--help", "-h", *self.commands} if args else self.no_args_is_help
             if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
                 return super().parse_args(ctx, args)
             is_argument = bool(args) and re.match(f"(?!-){argument}", args[0])
-            return super().parse_args(ctx, [before_argument if before_argument and is_argument else verb, *args])
+            chosen = before_argument if before_argument and is_argument else verb
+            if args and not ctx.resilient_parsing and not typed_line.arguments_of(self.commands[chosen].params):
+                self._check_verb(ctx, args)
+            return super().parse_args(ctx, [chosen, *args])
+
+        def _check_verb(self, ctx: Any, args: list[str]) -> None:
+            """Fail with a hint for a first word that resembles a verb, where it cannot be a name."""
+            if not args[0].startswith("-") and (hint := command_hint.for_verb(ctx, args)):
+                ctx.fail(f"No such command '{typed_line.shown(args[0])}'. {hint}")
 
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the options of the verb that may be left out, and then the commands.
@@ -150,6 +157,9 @@ class NounCommand(TyperCommand):
         if shown := next((param for param in params if "--json" in param.opts), None):
             text = "Show every column, one line per row."
             params.insert(params.index(shown), _flag(shown, WIDE, text, _remember))
+        for param in params:
+            if param.opts == ["--yes"]:
+                param.opts = list(YES)
         super().__init__(name, params=params, **given)
 
     def get_params(self, ctx: Any) -> list[Any]:
@@ -160,16 +170,30 @@ class NounCommand(TyperCommand):
         return with_fast_types(params)
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
-        """Parse the command line; no option loses a value."""
-        advice = MISPLACED.get(" ".join(ctx.command_path.split()[-2:]), {})
-        typed = [word.partition("=")[0] for word in args if word.startswith("--")]
-        takes_argument = any(param.param_type_name == "argument" for param in self.params)
-        if args and not args[0].startswith("-") and not takes_argument:
-            typed.append("")
-        if not ctx.resilient_parsing and (wrong := [word for word in typed if word in advice]):
-            ctx.fail(f"This command does not take '{wrong[0] or args[0]}'. {advice[wrong[0]]}")
+        """Parse the command line; a mistake gets a hint, and no option loses a value."""
+        if not ctx.resilient_parsing:
+            args = self._with_habits(ctx, args)
+            line = typed_line.read(self.get_params(ctx), args)
+            if refusal := option_hint.refusal(ctx, line):
+                ctx.fail(refusal)
+            ctx.meta[ARGUMENTS] = line.arguments
         repetition.check_options(self, ctx, args)
         return super().parse_args(ctx, args)
+
+    def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:
+        """Return a line with ``--help`` for ``-h``, and without ``--yes`` if the command asks nothing.
+
+        Where ``--apply`` exists, ``--yes`` stays a mistake: its user expects a change, and would get a dry run.
+        """
+        params = self.get_params(ctx)
+        line = typed_line.read(params, args)
+        if line.unknown == "-h":
+            return ["--help"]
+        if line.unknown in YES and "--apply" not in typed_line.options_of(params):
+            rest = args[line.unknown_at + 1 :]
+            if args[line.unknown_at] in YES:  # and not --yes=no
+                return self._with_habits(ctx, [*args[: line.unknown_at], *rest])
+        return args
 
     def format_help(self, ctx: Any, formatter: Any) -> None:
         """Write the help in plain text: common options first, then groups, as far as they fit a screen."""
@@ -196,6 +220,8 @@ class NounCommand(TyperCommand):
         token = VIEW.set(view)
         try:
             return super().invoke(ctx)
+        except NotFound as error:
+            raise type(error)(name_hint.with_hint(ctx, error.message), **error.details) from error
         finally:
             VIEW.reset(token)
 
@@ -218,7 +244,9 @@ def empty_message(ctx: Any) -> str:
     typed = [parameter for parameter in chosen if _is_typed(ctx, parameter.name)]
     filters = " ".join(_typed(parameter, ctx.params.get(parameter.name)) for parameter in typed)
     sentences = [f"No {plural} found{' with ' + filters if filters else ''}."]
-    if typed:
+    if typed and (hint := name_hint.similar(ctx)):
+        sentences.append(hint)
+    elif typed:
         sentences.append("Without it there may be some." if len(typed) == 1 else "Leave out one of these to see more.")
     widen = [parameter for parameter in chosen if parameter not in typed and WIDENING_OPTIONS & set(parameter.opts)]
     sentences += [f"Try {parameter.opts[0]}: {parameter.help[0].lower()}{parameter.help[1:]}" for parameter in widen]

@@ -41,10 +41,12 @@ BATCH = Source("/api/patch-batches", ("id",), ("state", "created_at"))
 REBOOT = Source("/api/reboots", ("id",), ("target", "outcome", "status", "created_at"), "id")
 UPDATE = Source("/api/updates", ("id",), ("version", "outcome", "status", "created_at"), "id")
 RELEASE = Source("/api/releases", ("id",), ("version", "created_at"))
-SCRIPT = Source("/api/scripts", ("id",), ("name", "created_at"))
+SCRIPT = Source("/api/scripts", ("id", "name"), ("name", "created_at"))
 PLAYBOOK = Source("/api/playbooks", ("name",), ("description",))
 RUN = Source("/api/playbook-runs", ("id",), ("playbook", "status", "created_at"))
 TEAM = Source("/api/teams", ("name",))
+SCHEDULE = Source("/api/schedules", ("name",))
+WINDOW = Source("/api/windows", ("name",))
 USER = Source("/api/users", ("email",), ("name",))
 #: What an option takes, whatever command it belongs to.
 OPTIONS: Mapping[str, Source] = {
@@ -61,6 +63,8 @@ OPTIONS: Mapping[str, Source] = {
     "--playbook": PLAYBOOK,
     **dict.fromkeys(("--team", "--to"), TEAM),
     "--email": USER,
+    "--schedule": SCHEDULE,
+    "--window": WINDOW,
 }
 #: What an argument takes, by its name, or by its noun and name where several nouns have one of that name.
 ARGUMENTS: Mapping[str, Source] = {
@@ -75,16 +79,21 @@ ARGUMENTS: Mapping[str, Source] = {
     "batch": BATCH,
     "reboot order": REBOOT,
     **dict.fromkeys(("agent-update order", "update order"), UPDATE),
-    "target": GUEST,
+    **dict.fromkeys(("target", "guest", "patch names"), GUEST),
+    "nodes": NODE,
+    "schedule": SCHEDULE,
+    "window": WINDOW,
+    "rollout": Source("/api/rollouts", ("name", "id"), ("state", "created_at")),
+    "notification name": Source("/api/notifications", ("name",), ("address",)),
     "release_id": RELEASE,
     "script_id": SCRIPT,
     "playbook name": PLAYBOOK,
     "run_id": RUN,
     "play report": Source("/api/play-reports", ("id",), ("playbook", "outcome", "started_at")),
-    "exception": Source("/api/package-exceptions", ("id",), ("package", "reason")),
+    "exception": Source("/api/package-exceptions", ("package", "id"), ("reason",)),
     "snapshot": Source("/api/snapshots", ("id",), ("name", "guest", "made_at")),
-    "token token_id": Source("/api/tokens", ("id",), ("name", "condition")),
-    "enrollment-token token_id": Source("/api/enrollment-tokens", ("id",), ("name", "condition")),
+    "token token_id": Source("/api/tokens", ("id", "name"), ("name", "condition")),
+    "enrollment-token token_id": Source("/api/enrollment-tokens", ("id", "name"), ("name", "condition")),
     "key": Source("/api/signing-keys", ("name",), ("origin",)),
     "team": TEAM,
 }
@@ -150,7 +159,7 @@ def source_of(param: Any, words: list[str]) -> Source | None:
 def ask(source: Source, incomplete: str) -> dict[str, str]:
     """Return the distinct values with this prefix; none if the control plane does not answer in time."""
     found: list[dict[str, Any]] = []
-    thread = threading.Thread(target=_fetch, args=(source, incomplete, found), daemon=True)
+    thread = threading.Thread(target=fetch, args=(source, incomplete, found), daemon=True)
     thread.start()
     thread.join(DEADLINE)
     return values(source, list(found), incomplete)
@@ -173,7 +182,8 @@ def values(source: Source, rows: list[dict[str, Any]], incomplete: str) -> dict[
     return options
 
 
-def _fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None:
+def fetch(source: Source, incomplete: str, found: list[dict[str, Any]]) -> None:
+    """Add the rows of a source to ``found`` as they arrive; errors end the list."""
     import httpx
 
     from nanny_ops.cli.operator.support.credential import connect

@@ -1,11 +1,12 @@
 """The argument TARGET of ``investigate``, ``patch`` and ``reboot``: a guest's number or name, or a host."""
 
-import difflib
 from dataclasses import dataclass
 from typing import Annotated, Any
 
 import typer
 
+from nanny_ops.cli.operator.support.command_group import ARGUMENTS
+from nanny_ops.cli.operator.support.hints import command_hint
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick, suggestion
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
@@ -54,10 +55,11 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
     if any(name in {agent["agent_id"], agent["hostname"]} for agent in agents):
         agent = find_agent(client, name)
         return Target(agent["agent_id"], agent["hostname"])
-    verbs = getattr(ctx.parent.command, "commands", ()) if ctx and ctx.parent else ()
     names = [*(guest["name"] for guest in guests), *(agent["hostname"] for agent in agents)]
-    if difflib.get_close_matches(name, verbs, n=1):
-        raise SettingsError(f"There is no guest, host or command '{name}'.{suggestion(name, [*verbs, *names])}")
+    if ctx and ctx.parent and name not in EVERYTHING:
+        typed = ctx.meta.get(ARGUMENTS) or [name]
+        if hint := command_hint.for_verb(ctx.parent, typed):
+            raise SettingsError(f"There is no guest, host or command '{name}'. {hint}")
     missing = f"There is no guest or host '{name}'"
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops rollout start --all --careful --watch'.")

@@ -97,10 +97,12 @@ def test_a_guest_is_found_by_its_name(run: Run, fleet: Any) -> None:
 def test_a_hold_is_found_by_its_package(run: Run) -> None:
     first = answer(run, "hold add nginx --reason r")["id"]
     second = answer(run, "hold add nginx --reason r --tag web")["id"]
-    with pytest.raises(Conflict, match="give one of these ids"):
+    with pytest.raises(Conflict, match="nginx --where team"):
         run("hold remove nginx")
-    run(f"hold remove {second}")
-    assert first in run("hold remove nginx").stdout
+    assert answer(run, "hold show nginx --tag web")["id"] == second
+    run("hold remove nginx --where web")
+    assert [hold["id"] for hold in answer(run, "hold list")] == [first]
+    assert "exception-" not in run("hold list").output + run("hold remove nginx").output
 
 
 def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
@@ -199,7 +201,7 @@ def test_names_are_looked_up_in_fields_that_the_lists_have(
 
 
 def test_near_misses_name_the_command_that_was_meant(run: Run) -> None:
-    assert "'snapshot rollback GUEST'" in run("rollback 102").stderr
+    assert "'nanny-ops snapshot rollback 102'" in run("rollback 102").stderr
     assert "'nanny-ops updates'" in " ".join(run("update").output.split())
 
 
@@ -243,9 +245,9 @@ def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, ad
         ("investigate wbe1", "Did you mean 'web1'?"),
         ("guest show wbe1", "Did you mean 'web1'?"),
         ("agent show pve11", "Did you mean 'pve1'?"),
-        ("release-upgrade chek", "Did you mean 'check'?"),
-        ("docker", "Did you mean 'image list'?"),
-        ("logs 102", "Did you mean 'patch log GUEST'?"),
+        ("release-upgrade chek", "Did you mean 'nanny-ops release-upgrade check'?"),
+        ("docker", "Did you mean 'nanny-ops image list'?"),
+        ("logs 102", "Did you mean 'nanny-ops patch log 102'?"),
         ("release check", "'nanny-ops release-upgrade check'"),
     ],
 )

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from nanny_ops.cli.terminal import table
-from nanny_ops.cli.terminal.table import VIEW, Column, Extra, View, age, flag, moment, printable, show, show_one
+from nanny_ops.cli.terminal.table import VIEW, Column, Extra, Note, View, age, flag, moment, printable, show, show_one
 
 ROWS = [
     {"name": "web\x1b[2J[red]", "tags": ["a"], "gone": None, "up": True, "n": 7},
@@ -19,11 +19,11 @@ def test_a_table_into_a_pipe_is_one_line_a_row(capsys: pytest.CaptureFixture[str
     show(ROWS, COLUMNS, as_json=False)
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) == 3
-    assert lines[0].split() == list(COLUMNS)
+    assert lines[0].split() == ["guest", "tags", "up", "n"]
     assert "\x1b" not in lines[1]
     assert "[2J[red]" in lines[1]
-    assert lines[1].split()[-4:] == ["a", "-", "yes", "7"]
-    assert lines[2].split() == ["x" * 100, "-", "-", "no", "0"]  # each column keeps its number
+    assert lines[1].split()[-3:] == ["a", "yes", "7"]
+    assert lines[2].split() == ["x" * 100, "-", "no", "0"]  # each column keeps its number
 
 
 def test_json_has_everything(capsys: pytest.CaptureFixture[str]) -> None:
@@ -74,6 +74,22 @@ def test_column_formatter_applies_to_text_but_not_json(capsys: pytest.CaptureFix
 ORDER = "patch-74d1300f-f073-4f2f-821d-357bbd30acea"
 ORDERS = [{"id": ORDER, "where": "lxc 101", "why": "a kernel " * 20 + "x" * 30, "pool": "prod", "lock": None}]
 WINDOW: dict[str, Column] = {"order": "id", "where": "where", "lock": "lock", "why": "why", "pool": Extra("pool")}
+
+
+def test_a_long_note_stands_below_its_row_in_a_pipe(capsys: pytest.CaptureFixture[str]) -> None:
+    show(ORDERS, {"where": "where", "pool": Extra("pool"), "why": Note("why")}, as_json=False)
+    lines = capsys.readouterr().out.splitlines()
+    assert lines[:2] == ["where", "lxc 101"]
+    assert max(map(len, lines)) <= 100
+    assert " ".join(lines[2:]).split() == ORDERS[0]["why"].split()
+
+
+def test_a_piped_list_of_ids_keeps_one_line_for_each(capsys: pytest.CaptureFixture[str]) -> None:
+    show(ORDERS, {"order": "id", "why": Note("why")}, as_json=False)
+    _, line = capsys.readouterr().out.splitlines()
+    assert line.startswith("patch-74d1300f  a kernel")
+    assert line.endswith(" ...")
+    assert len(line) <= 100
 
 
 @pytest.fixture

@@ -127,7 +127,7 @@ def test_completion_is_empty_when_the_control_plane_is_unreachable() -> None:
 
 def test_a_late_answer_is_not_waited_for(monkeypatch: pytest.MonkeyPatch) -> None:
     over = threading.Event()
-    monkeypatch.setattr(completion, "_fetch", lambda *_: over.wait())
+    monkeypatch.setattr(completion, "fetch", lambda *_: over.wait())
     assert completion.ask(GUEST, "") == {}
     over.set()
 

@@ -1,0 +1,1 @@
+"""Hints for a command line that is wrong: an unknown command, option or name. A hint runs nothing by itself."""
