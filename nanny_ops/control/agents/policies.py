@@ -71,7 +71,7 @@ def require_allowed(
         sha256 = _only_version(policy, target, script) or script.sha256
         questions.append((sha256, policy.scripts, f"the script {script.name} with SHA-256 {sha256}"))
         remedies[sha256] = f" {how_to_allow(sha256, is_shipped=script.shipped)}"
-    if order == OPERATION:
+    if order in (OPERATION, "drain"):
         remedies[order] = f" {how_to_allow_order(order, policy.file)}"
     if order == "rollback" and not policy.ordered_rollbacks:
         questions.insert(0, (order, [], "ordered rollbacks"))

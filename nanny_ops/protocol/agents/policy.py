@@ -33,6 +33,8 @@ POLICY_FEATURES: dict[PolicyFeature, str] = {
 }
 #: The command that gives a node the strict form.
 MAKE_STRICT = "nanny-agent withdraw own-scripts"
+#: The command with which all nodes of a cluster allow their own patches, reboots and drains.
+ALLOW_MAINTENANCE = "nanny-agent join --allow node --cluster"
 #: The entry of ``own_scripts`` that stands for all guests; the other one is ``host``.
 GUESTS = "guests"
 #: Folders that a policy may add to what investigations read.
@@ -84,6 +86,8 @@ def how_to_allow_order(kind: str, file: str) -> str:
     """Return how the owner of a machine allows a kind of order."""
     if kind == "release-upgrade":
         return how_to_allow_feature("release-upgrades")
+    if kind == "drain":
+        return f"To allow that, run '{ALLOW_MAINTENANCE}' on a node; it shows its changes first."
     return f'Add "{kind}" to operations in {file or "its policy file"}.'
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from nanny_ops.agent.app import Dependencies
 from nanny_ops.agent.settings import Settings
-from nanny_ops.cli.node.join import access, cluster, control_plane, installation, step
+from nanny_ops.cli.node.join import access, cluster, control_plane, installation, snapshots, step
 from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.join import read_cluster, require_quorum, require_root
 from nanny_ops.cli.node.join.step import Step
@@ -32,7 +32,10 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
     if others:
         print(f"First the same is done over SSH on {', '.join(member.name for member in others)}.")
         print("The last node that leaves deletes the users and roles of nanny-ops.")
+    staying = snapshots.describe(settings.pmxcfs_root, name) if found else ""
     if options.dry_run:
+        if staying:
+            print(staying)
         return DONE
     if not options.yes and not step.is_confirmed():
         return FAILED
@@ -44,6 +47,8 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
         steps = _plan(settings, dependencies, found)
     step.make(steps, GO_ON)
     print(f"{name} has left.")
+    if staying:
+        print(staying)
     if installation.is_from_wheelhouse():
         print("The agent was installed from a wheelhouse; 'install.sh --remove' removes its programs.")
     return DONE

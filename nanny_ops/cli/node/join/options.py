@@ -4,7 +4,7 @@ import argparse
 import os
 
 from nanny_ops.protocol.agents.join import ALLOWANCES
-from nanny_ops.protocol.agents.policy import FOLDER, FOLDER_FORM, POLICY_FEATURES
+from nanny_ops.protocol.agents.policy import ALLOW_MAINTENANCE, FOLDER, FOLDER_FORM, POLICY_FEATURES
 
 #: Seconds to wait for the first pending updates.
 WAIT = 180
@@ -49,6 +49,10 @@ def _feature(text: str) -> str:
     for name in POLICY_FEATURES:
         if word in (name, name.removesuffix("s")):
             return name
+    if word in {"node", "drain", "maintenance"}:
+        raise argparse.ArgumentTypeError(
+            f"'{text}' is no feature; to allow node maintenance, run '{ALLOW_MAINTENANCE}'"
+        )
     raise argparse.ArgumentTypeError(
         f"'{text}' is no feature; choose from {', '.join(POLICY_FEATURES)}, or name a folder"
     )
