@@ -27,13 +27,24 @@ _INVITATION = re.compile(
     r"|(setup|installation) wizard|(initial|first[- ](time|run)) setup|(is not|not yet|has not been) (installed|set up)"
     r"|(complete|finish|begin|start) (the )?(setup|installation)|set up the wiki|no users? (exists?|found|yet)"
 )
-_LOGIN = re.compile(r"\b(log ?in|sign ?in|anmelden)\b")
+#: What a browser can install is no server.
+_FOR_BROWSER = re.compile(r"\b(install (the |our |this |as )?(web ?)?(app|pwa|extension)|home ?screen|browser)\b")
+_LOGIN = re.compile(r"\b(log ?(in|on)|sign ?in|anmelden)\b")
+#: The markup of a login form, in any language.
+_LOGIN_FORM = re.compile(
+    r"autocomplete=.?current-password|<form\b[^<>]*(log-?in|sign[-_]?in)"
+    r"|<input\b[^<>]*(remember|value=.?(log|sign) ?in)"
+)
+_STARTING = re.compile(r"please wait|\bstarting\b|in progress|\b(upgrading|updating|migrating|initiali[sz]ing)\b")
 _MIGRATION = re.compile(r"\b(upgrad|updat|migrat)")
 _FLAG = re.compile(
     r'"((needs?|requires?)_?setup|setup_?(required|needed)|first_?run)": *true'
     r'|"((is_?)?installed|setup_?(complete|completed|done))": *false'
 )
-_HIDDEN = re.compile(r"<(script|style|template|svg)\b.*?(</\1>|\Z)|<!--.*?(-->|\Z)", re.DOTALL)
+#: What is not shown, or stands beside the content.
+_ASIDE = re.compile(
+    r"<(script|noscript|style|template|svg|nav|aside|footer|select)\b.*?(</\1>|\Z)|<!--.*?(-->|\Z)", re.DOTALL
+)
 _TAG = re.compile(r"<[^<>]*(>|\Z)")
 
 
@@ -54,20 +65,34 @@ def is_content(body: str) -> bool:
     body = body.lower()
     if body.lstrip().startswith("{"):
         return _FLAG.search(body) is not None
-    body = _HIDDEN.sub(" ", body)
+    body = _ASIDE.sub(" ", body)
     titles = _texts_of("title", body)[:1]
     headings = _texts_of("h1|h2|legend", body)[:3]
     if any(_LOGIN.search(text) or _MIGRATION.search(text) for text in (*titles, *headings)):
         return False
+    passwords = len(re.findall(r"type=.?password", body))
+    is_short = len(_text(body)) <= _SHORT
+    if is_short and not passwords and _STARTING.search(_text(body)):
+        return False
     if any(map(_names_setup, titles)):
         return True
-    if any(_LOGIN.search(text) for text in _texts_of("button", body)):
+    if _is_login(body, passwords) or not (passwords or is_short):
         return False
-    text = _text(re.sub(r"<a\b.*?(</a>|\Z)", " ", body, flags=re.DOTALL))
-    asks_for_password = re.search(r"type=.?password", body) is not None
-    if not asks_for_password and len(_text(body)) > _SHORT:
+    text = _text(re.sub(r"<(a|button|li)\b.*?(</\1>|\Z)", " ", body, flags=re.DOTALL))
+    if not passwords and _FOR_BROWSER.search(text):
         return False
-    return any(map(_names_setup, headings[:1] or [text])) or _INVITATION.search(text) is not None
+    if _INVITATION.search(text):
+        return True
+    if not headings:  # the parts of such a text may be the entries of a menu
+        return _HEADING.fullmatch(text.strip(" .!").removeprefix("welcome to ")) is not None
+    return _names_setup(headings[0]) and not _FOR_BROWSER.search(headings[0])
+
+
+def _is_login(body: str, passwords: int) -> bool:
+    """Return whether a page has a login form; one that asks for a password twice creates an account."""
+    if passwords == 1 and _LOGIN_FORM.search(body):
+        return True
+    return any(_LOGIN.search(text) for text in _texts_of("button", body))
 
 
 def _names_setup(heading: str) -> bool:

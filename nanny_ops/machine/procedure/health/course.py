@@ -41,6 +41,8 @@ class Course:
     erring_at: dict[str, float] = field(default_factory=dict)
     #: In how many pauses each service has logged an error; the questions of a look cannot have caused those.
     errors_in_pauses: Counter[str] = field(default_factory=Counter)
+    #: For the log and the line of each telling error: the times or places at which the looks have seen its last one.
+    tellings: dict[tuple[str, str], set[float]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Remember what the first look will replace."""
@@ -57,6 +59,8 @@ class Course:
         else:
             paused_at = look.time - pause + 1
             self.errors_in_pauses.update(name for name, times in look.error_times.items() if times.last > paused_at)
+        for error in (*look.telling_in_journal, *look.telling_in_files):
+            self.tellings.setdefault((error.source, error.line), set()).add(error.last)
         earlier = self.last.units if self.last and self.last.boot == look.boot else {}
         self.busy = set()
         for name, unit in look.units.items():

@@ -170,7 +170,9 @@ def _of_pages(before: Look, now: Look) -> Iterator[Finding]:
             if _has_lost_its_high_port(page.port, before, now):
                 yield loss(item, "gone", "is gone, since its port is closed", "weak", SILENT)
         elif page.url not in now.pages:
-            if pages.scheme_of(port, now):
+            # An earlier release asked each site on every port, also on those that do not serve it.
+            was_guessed = bool(page.site) and before.schemes is None
+            if pages.scheme_of(port, now) and not was_guessed:
                 yield unknown(item, "can no longer be asked", WRONG)
         elif finding := _of_page(page, item, before, now):
             yield finding
@@ -190,21 +192,33 @@ def _of_page(page: pages.Page, item: Item, before: Look, now: Look) -> Finding |
     # The machine behind a proxy may be patched at the same time, and a rollback of the proxy would not fix it.
     is_relayed = _may_be_relayed(page, state, before, now)
     weight: Weight = "firm" if how == "down" and not is_relayed else "weak"
-    # Status 503 is how an application says that it is in maintenance, as during its migration.
-    return loss(item, "changed", predicate, weight, SILENT if how == "unavailable" or is_relayed else WRONG)
+    # Status 503 is how an application says that it is in maintenance, as during its migration. Others open their
+    # port at once, and say nothing until they have loaded.
+    is_silent = state == profile.NO_ANSWER and not web_ports.is_known(page.port, before)
+    may_be_loading = how == "unavailable" or (is_silent and not _is_untouched(page.port.unit, before, now))
+    return loss(item, "changed", predicate, weight, SILENT if may_be_loading or is_relayed else WRONG)
 
 
 def _has_lost_its_high_port(port: Item, before: Look, now: Look) -> bool:
-    """Return whether a running service has closed a port that the profile leaves out, and drawn none in its place.
+    """Return whether a restarted service has closed a port that the profile leaves out, and drawn none in its place.
 
-    Any other closed port is a finding of its own.
+    Any other closed port is a finding of its own. One on loopback is mostly that of a helper, which comes and goes.
     """
     if int(port.name[4:]) not in web_ports.KERNEL_PORTS or not now.listeners:
         return False
+    if port.on_loopback or _is_untouched(port.unit, before, now):
+        return False
     service = now.served.find("service", port.unit)
-    had = sum(other.unit == port.unit for other in web_ports.tcp_ports(before))
-    has = sum(other.unit == port.unit for other in web_ports.tcp_ports(now))
-    return service is not None and service.works and has < had
+    had = {other.name for other in web_ports.tcp_ports(before) if other.unit == port.unit}
+    has = {other.name for other in web_ports.tcp_ports(now) if other.unit == port.unit}
+    return service is not None and service.works and has <= had
+
+
+def _is_untouched(name: str, before: Look, now: Look) -> bool:
+    """Return whether a service has the same main process as before the patch."""
+    old = before.find(name)
+    unit = now.find(name)
+    return old is not None and unit is not None and old.pid == unit.pid and before.boot == now.boot
 
 
 def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bool:
@@ -219,9 +233,7 @@ def _may_be_relayed(page: pages.Page, state: str, before: Look, now: Look) -> bo
     if is_front:
         return "remote" in before.web
     # An application may be a gateway too; it is believed if it is the same process as before.
-    old = before.find(page.port.unit)
-    unit = now.find(page.port.unit)
-    is_untouched = old is not None and unit is not None and (old.pid, before.boot) == (unit.pid, now.boot)
+    is_untouched = _is_untouched(page.port.unit, before, now)
     return is_gateways_error and is_untouched and page.port.program not in web_ports.WEB_SERVERS
 
 

@@ -222,6 +222,16 @@ class Look:
             for path, kind, first, last, line in self._rows("telling_file", 5)
         ]
 
+    @property
+    def file_begins(self) -> dict[str, int]:
+        """Return how far back the older copies of each log file with a telling error reach, if it has any."""
+        return {path: unit.number(time) for path, time in self._rows("file_begins", 2)}
+
+    @property
+    def unloaded_modules(self) -> set[tuple[str, str]]:
+        """Return the keys of the :attr:`native_modules` that their running service has not loaded."""
+        return {(name, package) for name, package in self._rows("unloaded", 2)}
+
     @cached_property
     def native_modules(self) -> dict[tuple[str, str], NativeModule]:
         """Return the native modules by service and package."""

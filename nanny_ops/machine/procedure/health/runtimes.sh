@@ -3,7 +3,7 @@
 # It reads files, and runs no code of the application. Follows needs.sh.
 
 # Print what the processes of services use, a line each: the service, "path", "module" or "loaded" for a library, and
-# a path. That finds the interpreter behind a script that only starts it.
+# a path; "mapped" says that the modules could be read. That finds the interpreter behind a script that only starts it.
 used_by_processes() {
     pairs=$(grep -s '' /proc/[0-9]*/cgroup | sed -n 's|^/proc/\([0-9]*\)/.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|\1 \3|p' |
         awk '$2 !~ /^systemd-/ && !seen[$1]++ && ++count[$2] <= 12 && ++total <= 300')
@@ -16,7 +16,7 @@ used_by_processes() {
                 is_first && /^\/[^ ]*$/ { print "path", $0 } { is_first = 0 }
                 /^VIRTUAL_ENV=\/[^ ]*$/ { print "path", substr($0, 13) "/bin/python" }
                 $2 == "r-xp" && NF == 6 && $6 ~ /\/lib[^\/]*\.so/ && !loaded[$6]++ { print "loaded", $6 }
-                $2 == "r-xp" && $6 ~ /\/node$/ { print "path", $6 }
+                $2 == "r-xp" && $6 ~ /\/node$/ { print "path", $6; print "mapped", "-" }
                 $2 == "r-xp" && NF == 6 && $6 ~ /\.node$|\/(site-packages|dist-packages|gems|php[0-9]*)\/.*\.so$|\.cpython-.*\.so$/ { print "module", $6 }'
     } | awk '$1 == "pid" { units[$2] = $3; next }
         $1 == "==>" { split($2, part, "/"); unit = units[part[3]]; next }
@@ -67,7 +67,7 @@ test_modules() { # unit, the ABI of its Node.js, its Python
         printf '%s\n' "$modules" | xargs stat -c 'stamp %n %s-%Y'
         printf '%s\n' "$modules" | timeout 10 xargs head -v -c 400000 | tr '\0' '\n' |
             grep -a -E '^(==> /|lib[A-Za-z0-9_+.-]*\.so[0-9.]*$|node_register_module_v[0-9]+$|_ZN2v8|napi_)'
-    } | UNIT=$1 awk -v node="$2" -v python="$3" '
+    } | UNIT=$1 LOADED="$its_modules " awk -v node="$2" -v python="$3" -v is_mapped="$is_mapped" '
         BEGIN { unit = ENVIRON["UNIT"]; gsub(/[^0-9]/, "", python) }
         $1 == "has" { has[$2] = 1; next }
         $1 == "stamp" { stamps[$2] = $3; next }
@@ -80,6 +80,7 @@ test_modules() { # unit, the ABI of its Node.js, its Python
             } else if (python != "" && match(file, /\.cpython-[0-9]+/)) {
                 package = substr(file, 1, RSTART - 1); declare(substr(file, RSTART, RLENGTH), python)
             } else package = ""
+            if (index(ENVIRON["LOADED"], " " file " ")) is_loaded[package] = 1
             next
         }
         function declare(abi, present) {
@@ -99,8 +100,11 @@ test_modules() { # unit, the ABI of its Node.js, its Python
             # Python has many modules, so they share one row, which names one that does not fit if there is any.
             for (package in bound) {
                 file = bound[package]; verdict = (package in fits) ? "yes" : (package in declared) ? "no" : "unknown"
-                if (file ~ /\.node$/) { if (++addons <= 15) print "native\t" unit "\t" package "\t" file "\t" stamps[file] "\t" node "\t" verdict }
-                else if (of_python == "" || verdict == "no") of_python = file "\t" stamps[file] "\t" python "\t" verdict
+                if (file ~ /\.node$/) {
+                    if (++addons > 15) continue
+                    if (is_mapped && !(package in is_loaded)) print "unloaded\t" unit "\t" package
+                    print "native\t" unit "\t" package "\t" file "\t" stamps[file] "\t" node "\t" verdict
+                } else if (of_python == "" || verdict == "no") of_python = file "\t" stamps[file] "\t" python "\t" verdict
             }
             if (of_python != "") print "native\t" unit "\tpython\t" of_python
         }'
@@ -139,24 +143,44 @@ named_by_script() { # script, working folder
     done
 }
 
+# Any user can name a program, in a process's arguments or a job of cron. Root runs it only if no other user can
+# replace it, or a folder above it.
+print_abi() { # Node.js
+    real=$(readlink -f "$1") || return
+    place=$real
+    while [ -n "$place" ]; do
+        is_of_root "$place" || return
+        place=${place%/*}
+    done
+    timeout 5 env -i "$real" -p process.versions.modules
+}
+
 test_runtime() { # unit, program, script, folder
-    case $2 in /usr/bin/php* | /usr/sbin/php*) case ${2##*/} in php | php[0-9]* | php-fpm*) test_php "$1" "$2" ;; esac ;; esac
-    its_paths='' its_modules='' first=''
+    case $2 in /usr/*bin/*/*) ;; /usr/bin/php* | /usr/sbin/php*) case ${2##*/} in php | php[0-9]* | php-fpm*) test_php "$1" "$2" ;; esac ;; esac
+    its_paths='' its_modules='' first='' named='' is_mapped=0
     while read -r its_unit sort path; do
-        [ "$its_unit" != "$1" ] || if [ "$sort" = module ]; then its_modules="$its_modules $path"; else its_paths="$its_paths $path"; fi
+        [ "$its_unit" = "$1" ] || continue
+        case $sort in
+            module) its_modules="$its_modules $path" ;;
+            mapped) is_mapped=1 ;;
+            *) its_paths="$its_paths $path" ;;
+        esac
     done <<END
 $used
 END
     [ ! -f "$2" ] || IFS= read -r first <"$2"
     case $first in '#!'*) first=${first#??} first=${first# } ;; *) first='' ;; esac
     case $first in */env\ *) first=${first#* } first=$(command -v "${first%% *}") ;; esac
-    case ${first%% *} in */sh | */bash | */dash) its_paths="$(named_by_script "$2" "$4") $its_paths" ;; esac
+    case ${first%% *} in */sh | */bash | */dash) named=$(named_by_script "$2" "$4") ;; esac
     case ${2##*/} in
-        sh | bash | dash) [ ! -f "$3" ] || its_paths="$(named_by_script "$3" "$4") $its_paths" ;;
+        sh | bash | dash) [ ! -f "$3" ] || named=$(named_by_script "$3" "$4") ;;
         uv | poetry | pdm | pipenv) its_paths="$4/.venv/bin/python $its_paths" ;;
     esac
+    # A script may also name an environment that is left over, so it is believed only if the processes show none.
+    follow_paths $its_paths $its_modules
+    [ -z "$environments" ] || named=''
     # Later paths count more: the interpreter that runs is surer than the one that a first line names.
-    follow_paths "${first%% *}" "$2" "$3" "$4" $its_paths $its_modules
+    follow_paths "${first%% *}" "$2" "$3" "$4" $named $its_paths $its_modules
     for environment in $environments; do
         test_environment "$1" "$environment"
         add_root "$environment/lib/$python"
@@ -166,7 +190,7 @@ END
     # A search that was cut off may have missed the module that fits.
     [ -z "$roots" ] || found=$(timeout 8 find $roots \( -name '*.node' -o -name '*.so' -o -name 'lib*.so.*' \) ! -path '* *') || return 0
     abi=''
-    case "$found$its_modules" in *.node*) if [ -n "$node" ] && is_of_root "$node"; then abi=$(timeout 5 env -i "$node" -p process.versions.modules); fi ;; esac
+    case "$found$its_modules" in *.node*) [ -z "$node" ] || abi=$(print_abi "$node") ;; esac
     { for path in $its_modules; do echo "$path"; done; printf '%s\n' "$found" | sort; } | grep . | test_modules "$1" "$abi" "$python"
 }
 

@@ -102,6 +102,8 @@ class Services:
             if problem and passed.get((name, kind)) == "":
                 problems.setdefault(name, problem)
         for (name, package), module in self.now.native_modules.items():
+            if (name, package) in self.before.unloaded_modules:
+                continue
             if problem := _misfit(self.before.native_modules.get((name, package)), module):
                 problems.setdefault(name, problem)
         for name, problem in problems.items():

@@ -12,6 +12,10 @@ from nanny_ops.machine.procedure.health.look import Look, TellingError
 
 #: Seconds between two lines which show that an error is not only logged at a start.
 REPEATED = 10
+#: Looks that show the same if each has a further line; two lines may be those of two starts.
+LOOKS = 3
+#: Seconds after its start within which a service opens its log file.
+OPENING = 60
 _WORDS = {
     "abi": "a part of it does not fit its runtime",
     "library": "a library or a symbol is missing",
@@ -32,7 +36,7 @@ def find(course: Course, now: Look) -> Iterator[Finding]:
     services = [item.name for item in before.served.items if item.kind == "service" and item.works]
     for error in now.telling_in_files:
         name = next((name for name in services if is_log_of(name, error.source)), "")
-        if name and _is_new_in_file(course, now, error) and _counts(before, name, error):
+        if name and _is_new_in_file(course, now, name, error) and _counts(before, name, error):
             yield _finding(name, error)
 
 
@@ -50,10 +54,11 @@ def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
     if begins and begins <= (old.started or before.time) + 1:
         return True
     # The journal has lost the previous start, and the service may log this line at each start.
-    return error.last - error.first >= REPEATED and not before.errors.get(error.source)
+    is_repeated = error.first >= unit.started and error.last - error.first >= REPEATED
+    return (is_repeated or _keeps_coming(course, error)) and not before.errors.get(error.source)
 
 
-def _is_new_in_file(course: Course, now: Look, error: TellingError) -> bool:
+def _is_new_in_file(course: Course, now: Look, name: str, error: TellingError) -> bool:
     before = course.before
     path = error.source
     if path not in before.logs and not before.has_telling:  # an earlier release has listed fewer files
@@ -62,10 +67,26 @@ def _is_new_in_file(course: Course, now: Look, error: TellingError) -> bool:
     was_rotated = now.logs.get(path, 0) < size_before
     if error.first < size_before and not was_rotated:
         return False
+    if _has_lost_previous_start(course, now, name, path) and not _keeps_coming(course, error):
+        return False
     if now.boot == before.boot:
         return True
     # A file has no times that could be read, and its lines from before the boot may be of a half-installed update.
     return error.last >= (course.first or now).logs.get(path, 0)
+
+
+def _has_lost_previous_start(course: Course, now: Look, name: str, path: str) -> bool:
+    """Return whether a service has started anew, and its log file no longer shows what it logs at each start."""
+    old = course.before.find(name)
+    unit = now.find(name)
+    if old is None or unit is None or not course.is_new(unit, now):
+        return False
+    was_emptied = now.logs.get(path, 0) < course.before.logs.get(path, 0)
+    return was_emptied or now.file_begins.get(path, 0) > old.started + OPENING
+
+
+def _keeps_coming(course: Course, error: TellingError) -> bool:
+    return len(course.tellings.get((error.source, error.line), ())) >= LOOKS
 
 
 def _counts(before: Look, name: str, error: TellingError) -> bool:

@@ -29,7 +29,7 @@ END
 any_pattern=$(printf '%s\n' "$patterns" | cut -d ' ' -f 2-)
 # The function sets "kind" and "key" for a telling line. Not telling is what a program calls harmless itself; what PAM,
 # MariaDB and passlib log after a good upgrade; a missing driver for a graphics card; and what a stranger causes by
-# calling a file of WordPress directly.
+# calling a file of WordPress directly. A migration that finds its database still starting is tried again.
 matcher='
     BEGIN {
         count = split(ENVIRON["PATTERNS"], pattern, "\n")
@@ -46,6 +46,7 @@ matcher='
         if (text ~ /php startup: /) return 1
         if (head ~ /(^|[^a-z_\/.])(warn|warning|wrn|notice|info|inf|debug|dbg)([^a-z_\/.]|$)|[a-z]warning: /) return 0
         if (text ~ /optional|falling back|fall(s )?back to|skipping|ignoring|migrations? failed: 0|(^| )0 migrations? failed/) return 0
+        if (kind == "migration" && text ~ /refused|is starting up|database is locked|(not|n.t|failed to|unable to) connect/) return 0
         return text !~ /pam unable to dlopen|libcuda|libcudnn|libnv|__about__|table .(mysql|sys|performance_schema)\.|(undefined function|not found).* in [^ ]*\/wp-/
     }
     function quoted(line) { gsub(/\033\[[0-9;]*m/, "", line); gsub(/[\t\r]/, " ", line); return substr(line, 1, 400) }'
@@ -87,8 +88,12 @@ telling_in_journal() { # the time of the patch
     done
 }
 
+older_copies() { # what find is to do with those of $file
+    timeout 3 find "${file%/*}/" -maxdepth 1 -type f -name "${name%%[-._0-9]*}*" ! -mmin "-$minutes" "$@"
+}
+
 # Print each error near the end of a log file that neither the rest of the file nor its older copies have, with the
-# places of its first and last line.
+# places of its first and last line; and the earliest time at which one of those copies was created or written.
 telling_in_files() { # the time of the patch
     minutes=$((($(date +%s) - $1) / 60 + 1)) until=$(($(date +%s) + 10)) files=0
     log_files -mmin "-$minutes" -size +0 | while read -r file; do
@@ -106,10 +111,11 @@ telling_in_files() { # the time of the patch
                 printf "%s\ttelling_file\t%s\t%s\t%.0f\t%.0f\t%s\n", key, ENVIRON["FILE"], sort[key], first[key], last[key], said[key] } }')
         [ -n "$rows" ] || continue
         files=$((files + 1)) name=${file##*/}
+        older_copies -exec stat -c '%W %Y' {} + | tr ' ' '\n' | grep -x '[1-9][0-9]*' | sort -n |
+            FILE=$file awk 'NR == 1 { print "file_begins\t" ENVIRON["FILE"] "\t" $0 }'
         {
             timeout 3 head -c $start "$file"
-            timeout 3 find "${file%/*}/" -maxdepth 1 -type f -name "${name%%[-._0-9]*}*" ! -mmin "-$minutes" \
-                \( -name '*.gz' -exec gzip -dc {} \; -o -exec cat {} \; \)
+            older_copies \( -name '*.gz' -exec gzip -dc {} \; -o -exec cat {} \; \)
         } | unless_known "$rows"
     done
 }

@@ -131,7 +131,9 @@ def _without_new_version(evidence: Evidence) -> Cause:
     if new.newest and is_same(new.version, new.newest):
         return Cause("current", "")
     says_current = transcript.says_current(lines)
-    if not says_current and (cause := transcript.cause_in(lines)):
+    # A version that has stayed shows that a report of success is wrong; without a version, nothing does.
+    unresolved = lines if old.version else transcript.after_success(lines)
+    if not says_current and (cause := transcript.cause_in(unresolved)):
         return cause
     if new.version and (evidence.is_wanted or new.newest):
         return Cause("unchanged", transcript.last_words(lines))

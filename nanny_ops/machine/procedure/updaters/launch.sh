@@ -27,6 +27,8 @@ DPkg::Tools::Options::$own/bin/guard::Version "2";
 DPkg::Options { "--force-confdef"; "--force-confold"; };
 DPkg::Lock::Timeout "300";
 END
+    # Many updaters end with "apt autoremove", which is to pass over a held package rather than fail at the guard.
+    sed 's/[.+]/[&]/g; s/.*/APT::NeverAutoRemove:: "^&$";/' "$own/held" >>"$own/apt.conf" || return
     export APT_CONFIG="$own/apt.conf"
 }
 

@@ -108,6 +108,17 @@ def before_its_end(lines: Sequence[str]) -> list[str]:
     return [line for line in lines[lines.index(marked[0]) :] if "[WARN]" not in line]
 
 
+def after_success(lines: Sequence[str]) -> list[str]:
+    """Return the lines after the last report of a success; the updater has got over what came before."""
+    later: list[str] = []
+    for line in lines:
+        if _SUCCESS.search(line):
+            later.clear()
+        else:
+            later.append(line)
+    return later
+
+
 def _without_banner(lines: Sequence[str]) -> list[str]:
     """Drop the two lines on a failed download of the banner, after which ``update`` goes on."""
     kept: list[str] = []

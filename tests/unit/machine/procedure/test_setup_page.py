@@ -18,6 +18,8 @@ ARTICLE = "<p>Some words about the garden and the weather.</p>" * 30
         "<h1>Welcome!</h1><p>Create the first user to get started.</p>",
         "<h1>Setup</h1>" + ARTICLE + PASSWORD.format("Next"),
         "Welcome to the setup wizard",
+        "<p>Setup</p>",
+        "<h1>Install Notes</h1><p>Choose a database.</p>",
         '{"version": "2.0", "needsSetup": true}',
     ],
 )
@@ -38,6 +40,15 @@ def test_a_setup_page_is_recognised(body: str) -> None:
         "<title>Notes - Update</title><h1>Complete the installation</h1>",
         "<h1>Create an account</h1>" + PASSWORD.format("Register"),
         '{"version": "2.0", "needsSetup": false}',
+        '<title>Notes</title><div id="app"></div><h2>Install app</h2><button>Not now</button>',
+        "<title>Notes</title><h2>Install Notes</h2><p>Add it to your home screen.</p>",
+        "<title>Notes</title><p>The browser extension is not installed.</p>",
+        "<title>Notes</title><span>Home</span> | <span>Setup</span> | <span>About</span>",
+        "<title>Notes</title><nav><h2>Setup</h2></nav><h1>Your notes</h1>",
+        "<title>Notes</title><ul><li>Status</li><li>Setup wizard</li></ul>",
+        '<p>Initial setup: admin</p><form action="/login"><input type="password"><button>Connexion</button></form>',
+        "<title>Notes Setup</title><p>Migrating the database.</p>",
+        "<title>Notes</title><p>Please wait while we finish the installation.</p>",
     ],
 )
 def test_a_page_that_only_mentions_a_setup_is_none(body: str) -> None:

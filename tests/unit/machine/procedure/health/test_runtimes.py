@@ -30,13 +30,13 @@ def link(path: Path, target: Path) -> None:
     path.symlink_to(target)
 
 
-def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "libz.so.1") -> Look:
-    """Return the rows about a service that does not run; the files of a test may belong to any user."""
+def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "libz.so.1", used: str = "") -> Look:
+    """Return the rows about a service whose processes have ``used``; only a folder "shared" is not root's."""
     text = Path(shell.__file__).with_name("runtimes.sh").read_text().partition("# The daily check")[0]
-    start = """tell() { printf 'check\\t%s\\t%s\\t%s\\n' "$@"; }; is_of_root() { :; }\n"""
-    start += "until=9999999999 used='' libraries=$3\n"
+    start = """tell() { printf 'check\\t%s\\t%s\\t%s\\n' "$@"; }; is_of_root() { [ "${1##*/}" != shared ]; }\n"""
+    start += "until=9999999999 used=$4 libraries=$3\n"
     script = compact(f'{start}{text}\ntest_runtime app.service "$1" - "$2"')
-    argv = [*its_shell, "-c", script, "test", str(program), str(folder), libraries]
+    argv = [*its_shell, "-c", script, "test", str(program), str(folder), libraries, used]
     done = subprocess.run(argv, env={"PATH": path_for(its_shell)}, capture_output=True, timeout=TIME_LIMIT, check=True)
     return Look(profile_rows=[], rows=["signs", *done.stdout.decode().splitlines()])
 
@@ -110,3 +110,35 @@ def test_module_of_node_counts_if_it_is_bound_to_the_old_abi(tmp_path: Path, its
     before = read(its_shell, node, tmp_path / "app")
     node.write_text("#!/bin/sh\necho 127\n")
     assert len(problems(before, read(its_shell, node, tmp_path / "app"))) == count
+
+
+@pytest.mark.parametrize(("is_loaded", "count"), [(True, 1), (False, 0)])
+def test_module_of_a_running_service_counts_only_if_it_was_loaded(
+    tmp_path: Path, its_shell: list[str], is_loaded: bool, count: int
+) -> None:
+    module = write(tmp_path / "app/node_modules/sqlite/a.node", "node_register_module_v108")
+    used = "app.service mapped -" + (f"\napp.service module {module}" if is_loaded else "")
+    node = write(tmp_path / "bin/node")
+    node.write_text("#!/bin/sh\necho 108\n")
+    before = read(its_shell, node, tmp_path / "app", used=used)
+    node.write_text("#!/bin/sh\necho 127\n")
+    assert len(problems(before, read(its_shell, node, tmp_path / "app", used=used))) == count
+
+
+def test_node_below_a_folder_of_another_user_is_not_run(tmp_path: Path, its_shell: list[str]) -> None:
+    write(tmp_path / "app/node_modules/sqlite/a.node", "node_register_module_v108")
+    node = write(tmp_path / "shared/bin/node")
+    node.write_text(f"#!/bin/sh\n: >{tmp_path}/ran\n")
+    read(its_shell, node, tmp_path / "app")
+    assert not (tmp_path / "ran").exists()
+
+
+def test_leftover_environment_in_a_start_script_does_not_count(tmp_path: Path, its_shell: list[str]) -> None:
+    environment(tmp_path / "old")
+    environment(tmp_path / "new")
+    script = write(tmp_path / "start.sh")
+    script.write_text("#!/bin/sh\nnew/venv/bin/python -m shop || old/venv/bin/python -m shop\n")
+    used = f"app.service path {tmp_path}/new/venv/bin/python"
+    before = read(its_shell, script, tmp_path, used=used)
+    (tmp_path / "old/usr/python3.11").unlink()
+    assert problems(before, read(its_shell, script, tmp_path, used=used)) == []

@@ -20,6 +20,9 @@ from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
 each_shell = pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
 WHOLE = f"journal_begins\tapp.service\t{PATCH - 90_000}"
 LOG = "/var/log/app/app.log"
+GROWN = f"log\t{LOG}\t900"
+SHORT_FILE = f"file_begins\t{LOG}\t{PATCH - 3600}"
+LONG_FILE = f"file_begins\t{LOG}\t{PATCH - 90_000}"
 KINDS = {
     "NODE_MODULE_VERSION 108. This version of Node.js requires": "abi",
     "java.lang.UnsupportedClassVersionError: Main has been compiled by a more recent version": "abi",
@@ -35,6 +38,7 @@ KINDS = {
     'error: column "locale" of relation "users" does not exist': "schema",
     "OperationalError: connection to server failed: Connection refused": "",
     "FATAL: terminating connection due to administrator command": "",
+    "Failed to run migrations: dial tcp 127.0.0.1:5432: connection refused": "",
     "WARNING: No module named 'uvloop'": "",
     "No module named 'ujson', falling back to json": "",
     "PAM unable to dlopen(pam_lastlog.so): /usr/lib/security/pam_lastlog.so: cannot open shared object file": "",
@@ -64,7 +68,9 @@ def test_error_in_a_file_is_left_out_if_a_rotated_copy_has_it(tmp_path: Path, it
     os.utime(rotated, (1, 1))
     (tmp_path / "app.log").write_text("up\nNo module named 'new'\n[pid 8] No module named 'old' in request ab\n")
     command = 'folder=$1; log_files() { echo "$folder/app.log"; }; telling_in_files "$2"'
-    (error,) = Look(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time()))).telling_in_files
+    seen = Look(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time())))
+    assert seen.file_begins == {f"{tmp_path}/app.log": 1}
+    (error,) = seen.telling_in_files
     assert error.line == "No module named 'new'"
     assert error.first == len("up\n")
 
@@ -90,6 +96,12 @@ CASES = {
     "a line that a lost start may have had": (lambda at: [logged(1, 1)], "healthy"),
     "a repeated line in a short journal": (lambda at: [logged(1, 16)], "degraded"),
     "a new line in its file": (lambda at: [f"log\t{LOG}\t900", in_file(500)], "degraded"),
+    "a line at each of two starts in a short journal": (lambda at: [logged(-200, 15)], "healthy"),
+    "lines that go on after two starts": (lambda at: [logged(-200, int(at))], "degraded"),
+    "a line in a file whose copies have the last start": (lambda at: [GROWN, LONG_FILE, in_file(500)], "degraded"),
+    "a line in a file whose copies have lost it": (lambda at: [GROWN, SHORT_FILE, in_file(500)], "healthy"),
+    "lines that go on in such a file": (lambda at: [GROWN, SHORT_FILE, in_file(500 + int(at))], "degraded"),
+    "a line in a file that each start empties": (lambda at: [f"log\t{LOG}\t90", in_file(10)], "healthy"),
     "an old line in its file": (lambda at: [f"log\t{LOG}\t900", in_file(499)], "healthy"),
     "other errors every 15 s": (lambda at: [slow(at)], "degraded"),
     "other errors for 90 s": (lambda at: [slow(at, until=90)], "healthy"),

@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.protocol.patch_report import PatchReport, Watch
+from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
 
 CODE, DEVICE = "has\t7\thttp", "has\t7\tdevice"
 
@@ -88,6 +89,33 @@ def test_a_high_port_may_be_drawn_anew_but_not_be_closed(ports, weights: list[st
     before = replace(guest(45_000), schemes={"tcp/45000": "http"}, pages={"http://127.0.0.1:45000/": "200,"})
     now = guest(*ports, rows=("listener\t22\t22\t00000000\t3\tsshd\tssh.service",))
     assert [one.weight for one in difference.find(Course(before), now, ())] == weights
+
+
+@pytest.mark.parametrize(
+    ("address", "after", "result"),
+    [("00000000", {}, "degraded"), ("00000000", OLD, "healthy"), ("0100007F", {}, "healthy")],
+)
+def test_a_high_port_may_close_without_a_restart_or_on_loopback(address: str, after, result: str) -> None:
+    before = server(rows=[f"listener\t45000\t45000\t{address}\t1\tapp\tapp.service"], **OLD)
+    before = replace(before, schemes={"tcp/45000": "http"}, pages={"http://127.0.0.1:45000/": "200,"})
+    rows = ["listener\t7000\t7000\t00000000\t1\tapp\tapp.service"]
+    assert watch(before, lambda at: server(at, rows=rows, **after))[0] == result
+
+
+@pytest.mark.parametrize(("seconds", "result"), [(200, "healthy"), (900, "broken")])
+def test_a_restarted_application_may_be_silent_on_its_open_port_for_minutes(seconds: int, result: str) -> None:
+    def answering(look: Look, state: str) -> Look:
+        return replace(look, schemes={"tcp/7000": "http"}, pages={"http://127.0.0.1:7000/": state})
+
+    before = answering(server(**OLD), "200,")
+    assert watch(before, lambda at: answering(server(at), "200," if at > seconds else "none"))[0] == result
+
+
+def test_a_site_that_an_earlier_release_asked_on_the_wrong_port_is_not_missed() -> None:
+    front = {"http://127.0.0.1/": "200,"}
+    before = replace(guest(80, program="nginx"), rows=["site\ta.test"], pages=front | {"http://a.test/": "200,"})
+    now = replace(guest(80, program="nginx", rows=("site\ta.test\t7\t 443\t",)), schemes={}, pages=front)
+    assert difference.find(Course(before), now, ()) == []
 
 
 def dns_queries(program: str, *rows: str) -> dict[str, str]:

@@ -72,6 +72,8 @@ def test_only_files_that_look_like_a_version_leave_the_node() -> None:
         (UPDATE, UPDATE, f"{BANNER} ✔️ Updated successfully", 0, "unproven", False),
         (OLD, NEW, f"{BANNER} ✖️ while executing command npm install\n[WARN] Download failed", 1, "failed", True),
         (OLD, NEW, " ✖️ while executing command uv sync\nerror: Failed to fetch", 2, "download_failed", True),
+        (f"{UPDATE}entry\t/opt/w/v1/\n", UPDATE, "W: Failed to fetch\n ✔️ Updated successfully", 0, "unproven", False),
+        (OLD, OLD, "curl: (22) error: 404\n ✔️ Updated successfully", 0, "download_failed", False),
         (UPDATE, NEW, " ✔️ Done", 0, "", False),
         (UPDATE, UPDATE, " ✔️ Done", 0, "unproven", False),
         (OLD, f"{NEW}package\tnodejs\t24\tunpacked\n", " ✔️ Done", 0, "failed", True),

@@ -269,6 +269,14 @@ def test_changed_packages_are_reported_and_held_ones_roll_back(night: Night, arg
     assert [(one.name, one.version) for one in results.with_packages(night.context, [])] == [("vim", "2")]
 
 
+def test_autoremove_is_told_to_keep_held_packages(night: Night) -> None:
+    night.write("bin/apt-config", "#!/bin/sh\n")
+    night.own("wiki", 'grep NeverAutoRemove "$APT_CONFIG" >calls')
+    night.job["argv"] = ["--exclude=vim"]
+    night.run()
+    assert (night.root / "calls").read_text() == 'APT::NeverAutoRemove:: "^vim$";\n'
+
+
 def test_apk_is_told_to_ignore_held_packages(night: Night) -> None:
     night.write("bin/apk", '#!/bin/sh\necho "$*" >>calls\n')
     night.own("wiki", "apk -U upgrade; apk add jq")
