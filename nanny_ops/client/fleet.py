@@ -66,6 +66,10 @@ class FleetCalls(Calls):
                     wire_installed.InstalledSearch, page | {"items": items, "limit": limit, "offset": 0}
                 )
 
+    def listed_packages(self, name: str, limit: int = PAGE) -> list[dict[str, Any]]:
+        """Find where the last checks and patches have listed a package, as pending or as upgraded."""
+        return list(self._every("/api/packages", {"name": name}, limit))
+
     def inventory(self, noun: InventoryNoun, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List what agents have reported of Proxmox VE; filters as in the API, empty ones are ignored."""
         return list(self._every(f"/api/proxmox/{noun}", filters, limit))

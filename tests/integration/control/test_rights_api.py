@@ -52,6 +52,7 @@ READS = {
     "": READERS,
 }
 WRITES = {
+    "/exclusion$": PATCHERS,
     "^/api/proxmox/|/agent-(policy|schedule)$|/operations/lost": AGENTS,
     "/(results?|report|fail|acknowledge)$|^/api/(operations/|agent$|agent-schedule)": AGENT,
     "^/api/investigations(/.*/messages)?$": PATCHERS | AGENT,
@@ -216,7 +217,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "/batches$": lambda: {"agent_id": site.agent},
         "/playbooks/": lambda: {"team_id": TEAM, "check": "true"},
         "/new-(schedule|window)$|/edit$|^/console/windows/[^/]*$": lambda: {"name": name, **TIME_FORM, **DRY},
-        "/mute$": lambda: {"reason": name},
+        "/(mute|exclusion)$": lambda: {"reason": name},
         "/holds/.*/change": lambda: {"reason": name},
         "/(plan|preview|scope)$": lambda: site.body(collection.split("/")[0]),
         "}/": dict,

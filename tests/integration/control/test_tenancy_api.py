@@ -102,6 +102,7 @@ BODIES: dict[str, dict[str, Any]] = {
     "/api/references/{reference_id}": {"json": {"title": "taken"}},
     "/api/notifications/{target}": {"json": {"enabled": False}},
     "/api/supply-catalog/{option_id}": {"json": resources.OPTION},
+    "/api/proxmox/guests/{key}/exclusion": {"json": {}},
     "/api/findings/{finding_id}/mute": {"json": {}},
     "/api/threads/{thread_id}": {"json": {"title": "taken"}},
     "/api/agent/{run_id}/approve": {"json": {"action_ids": ["a"], "decision": "approve"}},

@@ -43,6 +43,6 @@ def check(client: Client, packages: Sequence[str], *, is_selection: bool = False
 
 def _may_be_package(client: Client, name: str) -> bool:
     try:
-        return name in COMMON or client.installed_packages(name, limit=1).total > 0
+        return name in COMMON or bool(client.listed_packages(name, 1) or client.installed_packages(name, 1).total)
     except NannyError:  # unknown is no reason to refuse
         return True

@@ -23,7 +23,6 @@ from nanny_ops.protocol.logic import exclusion_words
 from nanny_ops.protocol.text.clock import now, stamp
 
 Guests = Annotated[list[str], typer.Argument(metavar="GUEST", help="Names or numbers of guests.")]
-IGNORE_HELP = "Patch a guest that is left alone, this time only."
 
 
 def exclude(

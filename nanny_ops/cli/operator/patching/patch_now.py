@@ -29,6 +29,15 @@ DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the pro
 #: The options that the short help only names.
 MORE = "More"
 CHECKING = "Checking for updates."
+IgnoreExclusion = Annotated[
+    bool, typer.Option("--ignore-exclusion", help="Patch a guest that is left alone, this time.", rich_help_panel=MORE)
+]
+StartStopped = Annotated[
+    bool, typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=MORE)
+]
+Rehearse = Annotated[
+    bool, typer.Option("--rehearse", help="Try it on a clone of each container first.", rich_help_panel=MORE)
+]
 
 
 def now(
@@ -40,21 +49,15 @@ def now(
     include_held: Annotated[
         list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)
     ] = None,
-    ignore_exclusion: Annotated[
-        bool, typer.Option("--ignore-exclusion", help=guest_exclusion.IGNORE_HELP, rich_help_panel=MORE)
-    ] = False,
+    ignore_exclusion: IgnoreExclusion = False,
     images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
     updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
     accept_outside_data: Annotated[
         list[str] | None, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)
     ] = None,
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
-    start_stopped: Annotated[
-        bool, typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=MORE)
-    ] = False,
-    rehearse: Annotated[
-        bool, typer.Option("--rehearse", help="Try it on a clone of each container first.", rich_help_panel=MORE)
-    ] = False,
+    start_stopped: StartStopped = False,
+    rehearse: Rehearse = False,
     fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=MORE)] = "",
     host: AsHost = False,
     yes: Yes = False,

@@ -70,6 +70,10 @@ Apply = Annotated[
         rich_help_panel=PANEL,
     ),
 ]
+NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
+Yes = Annotated[
+    bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
+]
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "was not stored. It would run"
@@ -171,9 +175,7 @@ def preview(schedule: Name, as_json: AsJson = False) -> None:
 def change(
     context: typer.Context,
     schedule: Name,
-    start: Annotated[
-        list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")
-    ] = None,
+    start: NewTime = None,
     rename: Annotated[str | None, typer.Option(help="A new name.", rich_help_panel=PANEL)] = None,
     window: Annotated[str | None, typer.Option(help="Another window.", rich_help_panel=PANEL)] = None,
     time: Annotated[str | None, typer.Option(help="Another time, such as 'sun 03:00'.", rich_help_panel=PANEL)] = None,
@@ -195,9 +197,7 @@ def change(
     ignore_services: maintenance_option.IgnoreServices = False,
     migration_timeout: maintenance_option.MigrationTimeout = "2h",
     apply: Apply = False,
-    yes: Annotated[
-        bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
-    ] = False,
+    yes: Yes = False,
     as_json: Json = False,
     **given: Any,
 ) -> None:

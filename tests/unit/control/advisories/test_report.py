@@ -9,6 +9,7 @@ import pytest
 
 from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.advisories import metrics as cve_metrics
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
@@ -71,6 +72,13 @@ def test_report_shows_each_cve_as_of_the_end_of_the_period(exposed: CveSite) -> 
     times = (done.first_seen_at, done.due_at, done.installed_at, done.effective_at)
     assert ([str(at)[5:10] for at in times], done.order_id) == (["12-01", "12-15", "12-03", "12-05"], "patch-1")
     assert (waiting.status, waiting.effective_at, waiting.note) == ("open", None, "Installed, not yet running.")
+
+
+def test_a_guest_that_is_left_alone_raises_no_overdue_alarm(exposed: CveSite) -> None:
+    exposed.now += 20 * DAY
+    assert overdue(exposed) == [(A, 2)]
+    exposed.database.write_now(lambda tx: inventory_store.mark_guests(tx, [exposed.ids["g100"]], tags="no-patch"))
+    assert overdue(exposed) == [(A, 1)]
 
 
 def test_overdue_cves_follow_deadline_settings_and_risk_acceptances(exposed: CveSite) -> None:

@@ -20,8 +20,9 @@ from nanny_ops.control.db.tables.proxmox import guests, nodes
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import finding_service, tracking
 from nanny_ops.control.findings.tracking import SETTLE, Sighting
-from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, task_store
+from nanny_ops.control.fleet.store import inventory_store, patch_status_store, snapshot_store, task_store
 from nanny_ops.control.notifications import event_text, rule
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden
@@ -228,6 +229,19 @@ def test_a_paused_schedule_covers_no_guest(
     assert "web1 (101)" not in check(site, "no_schedule")
     schedule.paused_until = site.now + until if until else INDEFINITELY
     assert check(site, "no_schedule")["web1 (101)"].startswith("Its schedule 'weekly' is paused")
+
+
+def test_a_guest_that_is_left_alone_is_no_finding_and_its_fixes_are_never_overdue(site: Site) -> None:
+    assert "web1 (101)" in check(site, "no_schedule")
+    (key,) = [
+        item.object_id for item in listed(site, "open") if (item.kind, item.name) == ("no_schedule", "web1 (101)")
+    ]
+    site.database.write_now(lambda tx: inventory_store.mark_guests(tx, [key], tags="no-patch"))
+    assert "web1 (101)" not in check(site, "no_schedule")
+    later = site.now + timedelta(days=90)
+    held = site.database.read_now(lambda tx: ChosenHolds(tx, [TEAM], Settings(), later)).of(key)
+    assert held.security
+    assert held.overdue == []
 
 
 async def test_a_guest_that_the_health_check_cannot_read_is_a_finding(site: Site) -> None:
