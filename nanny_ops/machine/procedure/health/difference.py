@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
-from nanny_ops.machine.procedure.health import drawn_ports, pages, signs, web_ports
+from nanny_ops.machine.procedure.health import drawn_ports, signs
 from nanny_ops.machine.procedure.health.asking import differences
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.containers import Containers
@@ -28,6 +28,7 @@ from nanny_ops.machine.procedure.health.finding import (
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.services import Services
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
+from nanny_ops.machine.procedure.health.web import pages, web_ports
 
 #: Services whose listeners belong to the jobs and logins that they run.
 _RUNNERS = ("", "cron.service", "crond.service", "cronie.service", "atd.service", "rc-local.service")

@@ -81,7 +81,7 @@ class Look:
     profile_rows: list[str]
     #: Those of the other scripts in :func:`queries`.
     rows: list[str] = field(default_factory=list)
-    #: The state of each page by its URL; see :mod:`nanny_ops.machine.procedure.health.pages`.
+    #: The state of each page by its URL; see :mod:`nanny_ops.machine.procedure.health.web.pages`.
     pages: dict[str, str] = field(default_factory=dict)
     #: The first words of each page.
     texts: dict[str, str] = field(default_factory=dict)

@@ -7,12 +7,13 @@ import re
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure.health import pages, telling
+from nanny_ops.machine.procedure.health import telling
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, WRONG, Finding, loss, note
 from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.web import pages
 from nanny_ops.protocol.text.plural import counted
 
 #: Seconds since its last error for which a log file counts as still getting errors.

@@ -5,12 +5,12 @@ from collections import defaultdict
 from collections.abc import Collection
 from typing import NamedTuple
 
-from nanny_ops.machine.procedure.health import pages, web_ports
 from nanny_ops.machine.procedure.health.asking.differences import OK, WARNING
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.pages import Page
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
+from nanny_ops.machine.procedure.health.web import pages, web_ports
+from nanny_ops.machine.procedure.health.web.pages import Page
 
 #: Parts of every system, which nobody expects in a list of services.
 _UNLISTED = re.compile(r"systemd-|dbus")

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure.health import pages
 from nanny_ops.machine.procedure.health.asking.client import Exchange, Step
 from nanny_ops.machine.procedure.health.asking.protocols import (
     DNS,
@@ -17,6 +16,7 @@ from nanny_ops.machine.procedure.health.asking.protocols import (
     zone_steps,
 )
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.web import pages
 
 #: Maximum number of questions in a look, and of zones that a DNS server is asked for.
 MAX_QUESTIONS, MAX_ZONES = 32, 5

@@ -6,10 +6,10 @@ from datetime import UTC, datetime
 
 import pytest
 
-from nanny_ops.machine.procedure.health import pages
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import LIMIT, STEADY, Judgement
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.web import pages
 
 PATCH = 1_800_000_000
 URL = "http://127.0.0.1/"

@@ -5,10 +5,11 @@ from dataclasses import replace
 import pytest
 
 from nanny_ops.control.reports import notes
-from nanny_ops.machine.procedure.health import difference, pages, web_ports
+from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.asking import coverage, questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.protocol.patch_report import PatchReport, Watch
 from tests.unit.machine.procedure.health.test_serving import OLD, server, watch
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Literal
 
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
-from nanny_ops.machine.procedure.health import web_ports
 from nanny_ops.machine.procedure.health.listeners import Site
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.web import web_ports
 
 #: Maximum number of pages, and seconds for each.
 MAX_PAGES, SECONDS = 60, 8

@@ -9,11 +9,12 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
 from nanny_ops.machine.procedure import probe_checks, setup_page, target_network, target_query
-from nanny_ops.machine.procedure.health import pages, shell, web_ports
+from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.pages import Page
+from nanny_ops.machine.procedure.health.web import pages, web_ports
+from nanny_ops.machine.procedure.health.web.pages import Page
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.network_probe import Checked, Failure, NetworkCheck, excerpt
 from nanny_ops.protocol.probe import Probe

@@ -1,0 +1,1 @@
+"""The pages of a target: ``web_ports`` allows ports, ``pages`` chooses and compares, ``fetching`` sends requests."""
