@@ -167,6 +167,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
     }
     bodies: dict[str, Callable[[], Any]] = {
         "^/api/agent$": lambda: site.reading(site.agent),
+        "/exclusion$": lambda: {"reason": name},
         "/proxmox/": lambda: REPORTS[path.rpartition("/")[2]],
         "/agent-(policy|schedule)$": lambda: {"file": ""},
         "/review$": lambda: {"step": "repeat", "protect": "none"},
@@ -217,7 +218,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "/batches$": lambda: {"agent_id": site.agent},
         "/playbooks/": lambda: {"team_id": TEAM, "check": "true"},
         "/new-(schedule|window)$|/edit$|^/console/windows/[^/]*$": lambda: {"name": name, **TIME_FORM, **DRY},
-        "/(mute|exclusion)$": lambda: {"reason": name},
+        "/mute$": lambda: {"reason": name},
         "/holds/.*/change": lambda: {"reason": name},
         "/(plan|preview|scope)$": lambda: site.body(collection.split("/")[0]),
         "}/": dict,
