@@ -162,7 +162,8 @@ async def test_the_answer_stands_in_the_report_the_mail_the_order_and_its_page(n
     page = night.fleet.database.read_now(lambda tx: patch_result.read(tx, PERSON, patch, shown, now))
     (mail,) = night.reports_sent()
     assert (shown.explanation.evidence, patch.verdict) == ([IMPORT, ERROR], verdict)
-    assert patch_view.summary(shown)["explanation"].splitlines() == page.lines[-3:] == LINES
+    assert patch_view.summary(shown)["explanation"].splitlines() == LINES
+    assert LINES in [fact.lines for fact in page.facts]
     assert [line.strip() for line in night.report().splitlines() if line not in before.splitlines()] == LINES
     assert [line for line in LINES if line not in mail["body"] or line not in mail["short"]] == []
     assert CAUSE in mail["html"]
