@@ -231,9 +231,11 @@ def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo:
 def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
     """These take minutes, and have tests of their own; this shows only that the demo is prepared for them."""
     demo.output("image enable")
-    assert "the pull failed" in demo.output("patch cache1 --images --yes")
+    unpulled = demo.call("patch cache1 --images --yes")
+    assert unpulled.code == 13, unpulled
+    assert "the pull failed" in unpulled.stdout
     assert "Debian 13" in demo.output("release-upgrade run mail1 --override dovecot --yes")
-    rehearsed = demo.call("patch db1 --rehearse --yes")
+    rehearsed = demo.call("patch db1 --rehearse --include-held demo-shop --yes")
     assert rehearsed.code == 14, rehearsed
     assert rehearsed.flaws() == []
     assert "rehearsal" in rehearsed.stdout

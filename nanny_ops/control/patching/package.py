@@ -96,7 +96,9 @@ def remember(
         settled = [row for row in unmentioned if not first_match(row.name, excluded)]
         package_store.mark_up_to_date(tx, order.agent_id, order.target, settled, order.id, now)
         unmentioned = [row for row in unmentioned if first_match(row.name, excluded)]
-    if inventory and not undone:
+    # An inventory lists a half-installed version like any other, and that update is still pending.
+    is_interrupted = report is not None and report.interrupted is not None
+    if inventory and not undone and not is_interrupted:
         _compare_with_inventory(tx, order, unmentioned, inventory, now)
 
 

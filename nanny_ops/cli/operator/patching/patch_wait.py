@@ -13,7 +13,6 @@ from nanny_ops.cli.terminal.exit_code import DONE, INTERRUPTED, NOTHING_FITS
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
-from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_batch import PatchBatch
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -106,7 +105,7 @@ def code_of(ended: PatchOperation) -> int:
 
 def has_failed_updates(ended: PatchOperation) -> bool:
     """Return whether an order has a good outcome, although the update of an image or an application has failed."""
-    return ended.outcome in GOOD and ended.report is not None and bool(ended.report.failed_updates())
+    return CODES.get(ended.outcome or "") == DONE and ended.report is not None and bool(ended.report.failed_updates())
 
 
 def code_by_verdict(verdict: TargetVerdict | None, fail_on: str) -> int:

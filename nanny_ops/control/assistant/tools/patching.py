@@ -18,6 +18,7 @@ from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.price_list import PriceList
 from nanny_ops.control.assistant.target_filter import Filter, Name, Names, system_of
 from nanny_ops.control.assistant.tool import UPKEEP, Tool, count, extend, insufficient, join_first, listed, refs
+from nanny_ops.control.assistant.tools.patched_only import is_left_alone
 from nanny_ops.control.assistant.tools.updates import is_scanned, packages_of
 from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.patching import batches, preview
@@ -29,6 +30,7 @@ from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.patch_scripts.distribution import script_for
 from nanny_ops.protocol.assistant import Action, ActionOutcome, ToolResult
+from nanny_ops.protocol.kept_by import REMARKS
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, Select
@@ -103,7 +105,9 @@ def _propose(view: FleetView, args: Patch) -> _Proposal:
         proposal.start = start_time.parse(args.when, view.now, _zone(view, list(pending)))
     for target, packages in pending.items():
         scanned, wanted = is_scanned(view, target), any(item.security or not args.security_only for item in packages)
-        if not (target.is_up and target.agent):
+        if is_left_alone(view, target):
+            proposal.left_out.append(f"{target.ref} ({REMARKS[view.upkeep[target].kept_by]})")
+        elif not (target.is_up and target.agent):
             reason = _why_no_agent(view, target) if target.is_up else target.status
             proposal.left_out += [f"{target.ref} ({reason})"] if wanted or not scanned else []
         elif not scanned:

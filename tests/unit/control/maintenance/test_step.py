@@ -6,10 +6,15 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.activity import store as activity_store
+from nanny_ops.control.activity.order_history import KINDS
 from nanny_ops.control.agents import policies
 from nanny_ops.control.maintenance import step
+from nanny_ops.control.notifications import step_event
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.drain import Gate
+from nanny_ops.protocol.text.clock import EPOCH
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.maintenance.site import CHANGES, HOMES, Nodes
 
@@ -152,3 +157,19 @@ def test_a_plan_has_the_forecast(nodes: Nodes) -> None:
     nodes.database.write_now(lambda tx: policies.ingest(tx, HostAgent("pve1", TEAM, "pve1"), rules, nodes.now))
     nodes.patch("pve1", "pve2", policy={"mode": "dry-run"})
     assert ["requires 1 offline signature" in " ".join(node.notes) for node in nodes.after().nodes] == [True, False]
+
+
+def test_a_step_that_is_ordered_again_is_no_news(nodes: Nodes) -> None:
+    nodes.machines["pve1"].prevented = {"apply": [("blocked", "")]}
+    nodes.patch("pve1")
+    assert nodes.after().outcome == "ok"
+    (blocked,) = [job.order.id for job in nodes.jobs if job.kind == "apply"][:-1]
+    assert nodes.database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, blocked)))
+
+
+def test_a_plan_that_is_blocked_is_no_failed_order(nodes: Nodes) -> None:
+    nodes.cluster.closed = [Gate(name="ceph", state="unknown", reason="got timeout")]
+    nodes.patch("pve1", policy={"mode": "dry-run"})
+    assert nodes.after().outcome == "blocked"
+    wanted = activity_store.Filter(teams=[TEAM], kinds=KINDS)
+    assert nodes.database.read_now(lambda tx: activity_store.standing_failures(tx, wanted, EPOCH, 5)) == ([], 0)

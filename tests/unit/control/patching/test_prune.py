@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
+from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import inventory_store
@@ -235,4 +236,7 @@ def test_an_automatic_removal_that_is_put_off_notifies_nobody_and_leaves_its_rea
     ended, _ = site.write(lambda tx: order_service.end(tx, A1, placed.id, said, site.now, "prune"))
     record = {"kind": "prune.ended", "detail": {"outcome": outcome, **prune.KIND.end_detail(ended)}}
     assert rule.severity(record) == ("info" if is_planned else "failure")
+    wanted = activity_store.Filter(teams=[ended.team_id], kinds=["prune"])
+    counts = site.write(lambda tx: activity_store.count_by_status(tx, wanted))
+    assert ("failed" in counts) is not is_planned
     assert "ZFS holds it." in {row.name: row for row in site.rows(vmid=100)}["nanny-0"].why

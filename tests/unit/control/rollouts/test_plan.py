@@ -7,6 +7,8 @@ import pytest
 
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.logic import plan_words
+from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, Caution
 from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import SimulatedFleet, request
@@ -90,3 +92,22 @@ def test_members_of_many_services_are_found_in_other_clusters(sim: SimulatedFlee
     sim.report("twin", status="stopped")
     targets = plan(sim, select={"clusters": ["near"]}).rings[0].targets
     assert [target.name for target in targets if target.warning] == ["app1", "app19"]
+
+
+def test_a_plan_repeats_the_cautions_of_the_last_check_about_its_updates(sim: SimulatedFleet) -> None:
+    caution = Caution(code="major_version", subject="OpenSSL 3", package="openssl", text="OpenSSL goes from 1 to 3.")
+    sim.machines["db"].probed = {"cautions": [caution]}
+    only_db: dict[str, Any] = {"select": {"names": ["db"]}}
+    sim.start(policy={"mode": "dry-run"}, **only_db)
+    sim.run(600)
+    assert caution.text in " ".join(plan_words.exceptions(plan(sim, **only_db)))
+    without = plan(sim, policy={"mode": "apply", "exclude": ["openssl"]}, **only_db)
+    assert without.rings[0].targets[0].cautions == []
+
+
+def test_a_missing_repository_is_a_doubt_in_its_own_words(sim: SimulatedFleet) -> None:
+    caution = Caution(code=REPOSITORY_MISSING, text="The security repository is missing.")
+    sim.machines["db"].probed = {"cautions": [caution]}
+    sim.start(policy={"mode": "dry-run"}, select={"names": ["db"]})
+    sim.run(600)
+    assert plan(sim, select={"names": ["db"]}).rings[0].targets[0].doubt == caution.text

@@ -136,3 +136,16 @@ def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) 
     assert "Its services were not checked again before this report." in next(
         t.notes for t in report.targets if t.name == "db"
     )
+
+
+def test_the_report_does_not_miss_the_recheck_of_a_guest_that_was_just_checked(sim: SimulatedFleet) -> None:
+    sim.machines["db"].outcome = "script_failed"
+    sim.machines["db"].seconds = 10
+    key = sim.start(rings=[{"concurrency": 1}], **TERMS)
+    sim.run()
+    report = sim.database.read_now(
+        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
+    )
+    patched = [target for target in report.targets if target.result == "patched"]
+    assert {"rechecked" in target.facts for target in patched} == {True, False}
+    assert [target.name for target in patched if "not_rechecked" in target.facts] == []

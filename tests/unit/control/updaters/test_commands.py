@@ -7,17 +7,18 @@ from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
+from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.fleet import updates
 from nanny_ops.cli.operator.notifications import report
-from nanny_ops.cli.operator.patching import hold, order, patch_now
+from nanny_ops.cli.operator.patching import hold, order, patch_now, patch_wait
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
-from tests.unit.control.applications.test_commands import check, roll_out, run, words
+from tests.unit.control.applications.test_commands import app, check, roll_out, run, words
 from tests.unit.control.updaters.site import UPDATERS, Site
 
 
@@ -85,3 +86,33 @@ def test_the_pages_name_the_application(site: Site, fleet: TestClient) -> None:
     key = roll_out(site, UPDATERS)
     patch = site.sim.targets(key)["shop"].orders["patch"]
     assert "notes 1.0 to 1.1: updated." in console.get(f"/console/orders/{patch}").text
+
+
+def test_a_failed_updater_heads_the_result_and_stays_in_the_status(site: Site, fleet: TestClient) -> None:
+    site.trouble = "rate_limit"
+    done = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
+    assert done.exit_code == patch_wait.PARTIAL
+    assert "the update of notes failed" in done.stdout.splitlines()[0]
+    assert "Patch of shop" in fleet.get("/api/overview").text
+    site.trouble = ""
+    run("nanny-ops patch shop --updaters --yes")
+    assert "Patch of shop" not in fleet.get("/api/overview").text
+
+
+def test_a_patch_by_hand_leaves_a_release_that_a_schedule_holds(site: Site) -> None:
+    site.bad = "1.1"
+    check(site)
+    site.ask()
+    run("nanny-ops schedule add weekly thu 02:00 --updaters")
+    assert CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"]).exit_code == patch_wait.ROLLED_BACK
+    assert "app:notes" in run("nanny-ops hold list")
+    assert "--include-held app:notes" in run("nanny-ops patch shop --updaters --yes")
+    assert site.started == ["shop"]
+    site.bad = ""
+    run("nanny-ops patch shop --updaters --yes --include-held app:notes")
+    assert site.runs == {"shop": "1.1"}
+
+
+def test_the_list_of_orders_marks_a_dry_run(site: Site) -> None:
+    run("nanny-ops patch shop --dry-run")
+    assert "Dry run" in words("nanny-ops order list --kind patch")
