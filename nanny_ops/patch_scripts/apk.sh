@@ -20,6 +20,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/next_boot.sh"
+. "${0%/*}/boot_loader.sh"
 . "${0%/*}/boot_report.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"

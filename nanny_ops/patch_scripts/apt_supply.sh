@@ -8,7 +8,9 @@ supply() {
         function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
         /^Package files:/ { files = 1; next }
         files && /^ *-?[0-9]+ / { file = source(); uri = $2; suite = $3; sub(/\/.*/, "", suite); if (file !~ /^\//) about[file] = OFS; next }
-        files && $1 == "release" && (file in about) { about[file] = value("o") OFS value("n"); print "repository", about[file], uri, suite; next }
+        # aptly keeps the origin of what it publishes, but may have merged suites. Its label is the prefix and the suite.
+        function origin(    label) { label = value("l"); return sub(/^[^ ]+ /, "", label) && label == suite ? "" : value("o") }
+        files && $1 == "release" && (file in about) { about[file] = origin() OFS value("n"); print "repository", about[file], uri, suite; next }
         /^[^ ]/ { files = 0; name = $1; sub(/:$/, "", name); next }
         !files && /^ +-?[0-9]+ / && (source() in about) { print "offer", about[source()], name }' "$work/policy"
 }
@@ -68,6 +70,7 @@ check_distribution() { # origin
     fi
 }
 check_security() { # origin
+    ! grep -q -E '/(archive\.debian\.org|old-releases\.ubuntu\.com)/' "$work/offers" || return 0 # its support has ended
     # Ubuntu copies its security updates to the suite -updates. Debian before 11 gets none any more.
     case $1:$(release VERSION_ID) in
         Ubuntu:*) ! grep -q -e '-updates$' "$work/offers" && host=security.ubuntu.com/ubuntu ;;

@@ -7,7 +7,7 @@ FOLDER = Path(__file__).parent
 #: Parts that several scripts share, and parts of apt's; none is a script itself.
 SHARED = (
     "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "course.sh", "cause.sh", "rpm.sh",
-    "profile.sh", "next_boot.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
+    "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
 )  # fmt: skip
 PARTS = "apt_*.sh"
 #: The line that is replaced by a part; a script that runs from this folder reads the file instead.
@@ -38,17 +38,19 @@ def profile_script() -> str:
 
 def appliance_function() -> str:
     """Return the shell function ``appliance`` as the scripts have it."""
-    text = (FOLDER / "common.sh").read_text()
-    start = text.index("\nappliance() {\n") + 1
+    return _common_function("appliance")
+
+
+def _common_function(name: str) -> str:
+    text = (FOLDER / "common.sh").read_text("ascii")
+    start = text.index(f"\n{name}() {{\n") + 1
     return text[start : text.index("\n}\n", start) + 3]
 
 
 def next_boot_script() -> str:
     """Return a script that prints what the next boot of a target would lack, a problem on each line."""
-    common = (FOLDER / "common.sh").read_text("ascii")
-    start = common.index("in_container() {")
-    in_container = common[start : common.index("\n}\n", start) + 3]
-    functions = (FOLDER / "next_boot.sh").read_text("ascii")
+    in_container = _common_function("in_container")
+    functions = "".join((FOLDER / name).read_text("ascii") for name in ("next_boot.sh", "boot_loader.sh"))
     run = f"{{ if read_kernels; then boot_problems; fi; echo {NEXT_BOOT_END}; }} | unaccepted"
     return compact(f"export LC_ALL=C\nroot=${{NANNY_ROOT:-}}\n{in_container}{functions}{run}")
 

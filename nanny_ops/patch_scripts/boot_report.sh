@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# What a patch reports about kernels: what the next boot would lack, and the old ones that pile up. It needs next_boot.sh and room.sh.
+# What a patch reports about kernels: what the next boot would lack, and the old ones that pile up.
+# It needs next_boot.sh, boot_loader.sh and room.sh.
 
 # Print the newest kernel that a plan installs: its version for apt, and else the version of its package.
 planned_kernel() { # plan
@@ -21,6 +22,10 @@ check_esp_room() { # UUID
     advice=$(room_advice . "The ESP $1")
     [ -z "$advice" ] || boot_problem loader "The new kernel will not fit.$advice"
 }
+# Whether the ESPs have got nothing new since this node has started from one. The daily check then does not mount them.
+has_unchanged_esps() {
+    uses_boot_tool && [ "$next" = "$running" ] && [ -z "$(pinned_kernels)" ] && ! is_newer_than_boot "$(initramfs_of "$running")"
+}
 # Print what the next boot will lack after a plan, as far as that is known before.
 foreseen_problems() { # plan
     coming=$(planned_kernel "$1")
@@ -28,22 +33,32 @@ foreseen_problems() { # plan
     if [ "$self" = apt.sh ] && [ "$(printf '%s\n' "$coming" "$next" | sort -V | tail -n 1)" != "$coming" ]; then is_older=true; fi
     if [ -z "$coming" ] || $is_older || [ -n "$(pinned_kernels)" ]; then
         # These updates build the modules again, so only the check after the patch can tell.
-        cut -f 1 "$1" | grep -q -E 'dkms|^(linux|proxmox|pve)-headers-|^kernel.*-devel' || boot_problems
+        ! cut -f 1 "$1" | grep -q -E 'dkms|^(linux|proxmox|pve)-headers-|^kernel.*-devel' || return 0
+        if has_unchanged_esps; then check_kernel "$next"; else boot_problems; fi
         return
     fi
     short=$(lacks_room /boot "$(boot_needed 2 1)" 'a new kernel and its initramfs')
     [ -z "$short" ] || boot_problem initramfs "$short. Remove old kernels first."
-    [ ! -s "$root/etc/kernel/proxmox-boot-uuids" ] || in_each_esp check_esp_room
+    ! uses_boot_tool || in_each_esp check_esp_room
     brings_headers "$1" "$coming" && return
     if [ "$self" = apt.sh ]; then command=$(headers_command "$coming"); else command=$(headers_command "$next"); fi
-    for package in $(dkms_packages); do
+    for package in $(used_dkms_packages); do
         boot_problem "$package" "The new kernel $coming will lack the DKMS module $package, since its headers do not come with it. Run '$command'."
+    done
+}
+# A module that is not loaded prevents no reboot, but somebody may want it later.
+report_unused_modules() {
+    for package in $(dkms_packages); do
+        set -- "$root/var/lib/dkms/$package/kernel-$next"-*
+        if [ -e "$1" ] || ! is_unused "$package"; then continue; fi
+        note warning text "The DKMS module $package is not in use, and is not built for the kernel $next. If you need it, run 'dkms autoinstall -k $next'."
     done
 }
 # Print a warning for each problem; a dry run tells what they will be after its plan.
 report_next_boot() ( # plan
     read_kernels || exit 0
     if $dry_run; then foreseen_problems "$1"; else boot_problems; fi | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
+    $dry_run || report_unused_modules
 )
 
 # Print the kernels that must stay: the running one, the next, and those that are chosen in proxmox-boot-tool or the loader.

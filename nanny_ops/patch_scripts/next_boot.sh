@@ -1,5 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Compare what the running kernel uses with what the next boot has: modules, the initramfs, and the boot loader's entry.
+# boot_loader.sh reads the entries.
 # It only reads. Every patch script includes it, and a reboot runs it alone (see assembled.py), as one argument: for a
 # VM, that must stay below 64 KiB after URL encoding.
 #
@@ -106,6 +107,20 @@ dkms_packages() {
         done
     done
 }
+# Whether no module of a package is loaded. That is unknown unless /proc/modules names some module of the running kernel.
+is_unused() { # package
+    for name in $(dkms_names "$1"); do
+        ! grep -q -s "^$name " "$root/proc/modules" || return 1
+    done
+    [ -n "$(dkms_names "$1")" ] && [ -s "$root/lib/modules/$running/modules.dep" ] &&
+        cut -d : -f 1 "$root/lib/modules/$running/modules.dep" | module_names | cut -d ' ' -f 1 |
+        awk 'FILENAME == "-" { own[$1] = 1; next } $1 in own { found = 1 } END { exit !found }' - "$root/proc/modules" 2>/dev/null
+}
+used_dkms_packages() {
+    for package in $(dkms_packages); do
+        is_unused "$package" || echo "$package"
+    done
+}
 dkms_names() { # package: its modules, as built for the running kernel or else as its dkms.conf has them
     printf '%s\n' "$root/var/lib/dkms/$1/kernel-$running"-*/module/* | module_names | cut -d ' ' -f 1 | grep . && return
     sed -n 's/^[[:space:]]*\(BUILT_MODULE\|PACKAGE\)_NAME[^=]*=.\{0,1\}\b\([A-Za-z0-9_-]\{1,\}\).*/\2/p' \
@@ -123,7 +138,7 @@ has_dkms_modules() { # package, version
 }
 check_dkms() { # version; sets "reported", the modules that it has dealt with
     reported=''
-    for package in $(dkms_packages); do
+    for package in $(used_dkms_packages); do
         has_dkms_modules "$package" "$1" && continue
         reported="$reported $(dkms_names "$package" | tr '\n' ' ')"
         lack="The kernel $1 lacks the DKMS module $package"
@@ -151,6 +166,7 @@ unserved_cards() { # version
 }
 # Print the loaded modules that a kernel lacks, and that matter. Linux renames and merges helpers in each release, so a
 # module of its own counts only if it drives disks, a network, a GPU or a file system, and no other has one of its aliases.
+# Nor does a helper of a module that stays, or a file system that nothing uses: os-prober loads all of them.
 # A module from elsewhere counts unless it is a live patch, or a program loads it from outside /lib/modules.
 lacking_modules() { # version
     {
@@ -167,8 +183,10 @@ lacking_modules() { # version
         $1 == "running-alias" && ($2 in served) { renamed[$3] = 1 }
         $1 == "mounted" { mounted[$4] = 1 }
         $1 != "loaded" || ($2 in has) || $NF ~ /^\(.*K/ { next }
+        $4 == 0 && path[$2] ~ /kernel\/fs\// && !($2 in mounted) { next }
         {
-            for (count = split($5, user, ","); count > 0; count--) if (user[count] in has) next
+            # The kernel lists a module after those that use it.
+            for (count = split($5, user, ","); count > 0; count--) if ((user[count] in has) || (user[count] in helper)) { helper[$2] = 1; next }
             if ($NF ~ /^\(.*[OP]/ || (path[$2] != "" && path[$2] !~ /^(\.\/)?kernel\//)) matters = path[$2] != "" || !has_tree
             else matters = !($2 in renamed) && path[$2] ~ /kernel\/(fs|drivers\/(net|scsi|nvme|ata|md|block|virtio|gpu))\//
             if (matters || (($2 in mounted) && !(("fs-" $2) in served))) print $2
@@ -176,7 +194,7 @@ lacking_modules() { # version
 }
 check_modules() { # version
     next_modules=$(kernel_modules "$1")
-    running_modules=$(kernel_modules "$running")
+    if [ "$1" = "$running" ]; then running_modules=$next_modules; else running_modules=$(kernel_modules "$running"); fi
     if [ -s "$root/lib/modules/$running/modules.dep" ] && [ ! -s "$root/lib/modules/$1/modules.dep" ]; then
         boot_problem modules "The kernel $1 can load no module, since it has no modules.dep. Install it again, or run 'depmod $1'."
         [ -n "$next_modules" ] || return 0
@@ -244,6 +262,9 @@ initramfs_gap() { # version; the list is on stdin
             else if (type != "" && !has_root) print "lacks the module " type " for the root file system"
         }'
 }
+is_newer_than_boot() { # file
+    [ "$(stat -L -c %Y "$1" 2>/dev/null || echo 1)" -gt "$(sed -n 's/^btime //p' "$root/proc/stat" 2>/dev/null | grep . || echo 0)" ]
+}
 check_initramfs() { # version
     file=$(initramfs_of "$1")
     proven=$(initramfs_of "$running")
@@ -252,7 +273,7 @@ check_initramfs() { # version
         return 0
     fi
     if [ "$file" = "$proven" ]; then # this machine has booted with it, unless it was written since
-        [ "$(stat -L -c %Y "$file")" -gt "$(sed -n 's/^btime //p' "$root/proc/stat" 2>/dev/null | grep . || echo 0)" ] || return 0
+        is_newer_than_boot "$file" || return 0
         proven=''
     fi
     if [ ! -s "$file" ]; then
@@ -271,209 +292,11 @@ check_initramfs() { # version
     fi
 }
 
-check_kernel() { # version
+check_kernel() { # version, or nothing
+    [ -n "$1" ] || return 0
     check_image "$1"
     check_modules "$1"
     check_initramfs "$1"
-}
-
-# ---- The boot loader -------------------------------------------------------------------------------------------------
-# Each reader prints a line for an entry: 1 for the default or else 0, the path of the kernel, those of the initramfs.
-
-grub_default() { # grub.cfg
-    sed -n 's/^next_entry=//p' "${1%/*}/grubenv" 2>/dev/null | grep . && return
-    set -- "$1" "$(sed -n '/next_entry/d; s/^[[:space:]]*set default="\{0,1\}\([^"]*\).*/\1/p' "$1" | tail -n 1)"
-    case $2 in *saved_entry*) sed -n 's/^saved_entry=//p' "${1%/*}/grubenv" 2>/dev/null ;; *) echo "$2" ;; esac
-}
-grub_entries() { # grub.cfg
-    awk -v chosen="$(grub_default "$1")" 'function is(word, number,    quoted, count) {
-            for (count = split($0, quoted, /["\047]/); count > 1; count--) if (count % 2 == 0 && quoted[count] == word) return 1
-            return word == number ""
-        }
-        BEGIN { levels = split(chosen, level, ">") }
-        $1 == "submenu" { in_submenu = 1; is_chosen_submenu = is(level[1], outer++); inner = 0 }
-        $1 == "menuentry" {
-            if (in_submenu) is_default = is(level[2], inner++) && is_chosen_submenu && levels == 2
-            else is_default = is(level[1], outer++) && levels == 1
-            in_entry = 1; kernel = files = ""
-        }
-        $1 ~ /^linux(16|efi)?$/ { kernel = $2 }
-        $1 ~ /^initrd(16|efi)?$/ { $1 = ""; files = $0 }
-        $1 == "}" { if (!in_entry) in_submenu = 0; else if (kernel != "") print is_default, kernel, files; in_entry = 0 }' "$1"
-}
-bls_entries() { # folder, pattern of the default
-    printf '%s\n' "$1"/loader/entries/*.conf | sed 's/\.conf$//' | sort -V -r | while read -r entry; do
-        [ -f "$entry.conf" ] || continue
-        # shellcheck disable=SC2254 # a pattern
-        case ${entry##*/} in ${2%.conf}) is_default=1 ;; *) is_default=0 ;; esac
-        awk -v is_default="$is_default" '{ sub(/\r/, "") } $1 == "linux" { kernel = $2 } $1 == "initrd" { $1 = ""; files = files $0 }
-            END { if (kernel != "") print is_default, kernel, files }' "$entry.conf"
-    done
-}
-systemd_boot_entries() { # folder
-    bls_entries "$1" "$(awk '$1 == "default" { print $2 }' "$1/loader/loader.conf" 2>/dev/null)"
-}
-extlinux_entries() { # file
-    awk 'function flush() { if (kernel != "") print is_default + 0, kernel, files; is_default = 0; kernel = files = "" }
-        { word = tolower($1) } word == "label" { flush() } tolower($0) ~ /menu default/ { is_default = 1 }
-        word == "linux" || word == "kernel" { kernel = $2 } word == "initrd" { files = $2; gsub(/,/, " ", files) }
-        END { flush() }' "$1"
-}
-
-# Set "file" to a file of an entry, whose path may begin with a subvolume or a dataset. False if there is none.
-find_entry_file() { # folder of the loader's files, path
-    for file in "$1/$2" "$1/${2##*/}" "$root/$2"; do
-        [ ! -e "$file" ] || return 0
-    done
-    return 1
-}
-# Put the version of its kernel before each entry.
-with_versions() { # folder
-    while read -r is_default path files; do
-        name=$path
-        if find_entry_file "$1" "$path" && [ -L "$file" ]; then name=$(readlink "$file"); fi
-        case ${name##*/} in vmlinuz-*) name=${name##*vmlinuz-} ;; *) name=$(basename "${name%/*}") ;; esac
-        echo "$name $is_default $path $files"
-    done | awk -v known="$(echo "$boot_kernels" | tr '\n' ' ')" '
-        BEGIN { count = split(known, word, " "); for (i = 1; i < count; i += 2) version[word[i + 1]] = word[i] }
-        $1 in version { $1 = version[$1] } { print }'
-}
-has_entry() { # version
-    echo "$entries" | cut -d ' ' -f 1 | grep -q -x -F -e "$1"
-}
-default_entry() {
-    echo "$entries" | awk 'NR == 1 { first = $0 } $2 == 1 { first = $0; exit } END { print first }'
-}
-
-# Check "entries", and the kernel that they start: the administrator may have chosen an older one there.
-check_entries() { # folder of the loader's files, name of the loader, command that writes them
-    folder=$1 loader=$2
-    remedy="Run '$3'.$(room_advice "$1" 'Its partition')"
-    if ! has_entry "$next"; then
-        boot_problem loader "$loader has no entry for the kernel $next. $remedy"
-        check_kernel "$next"
-        return
-    fi
-    # shellcheck disable=SC2046 # paths hold no blanks
-    set -- $(default_entry)
-    starts=$1
-    shift 2
-    # An update of TrueNAS is in another dataset, whose files cannot be seen from here.
-    case $1 in *@/*) [ -d "$root/lib/modules/$starts" ] || return 0 ;; esac
-    if [ -n "$(pinned_kernels)" ] && [ "$starts" != "$next" ]; then
-        boot_problem loader "$loader would start the kernel $starts, not the pinned $next. $remedy"
-    fi
-    if [ $# -eq 1 ] && echo "$entries" | awk -v running="$running" '$1 == running && NF > 3 { found = 1 } END { exit !found }'; then
-        boot_problem loader "$loader would start the kernel $starts without an initramfs. $remedy"
-    fi
-    for path in "$@"; do
-        case $path in *'$'*) continue ;; esac # a variable of GRUB, such as tuned_initrd
-        original=$root/boot/${path##*/}
-        if ! find_entry_file "$folder" "$path"; then
-            case $folder:$path in
-                "$root/boot":*/init* | "$root/boot":init*) bad_initramfs "$starts" 'is missing' ;;
-                *) boot_problem loader "$loader would load ${path##*/}, which is missing. $remedy" ;;
-            esac
-        elif [ -e "$original" ] && [ "$(size_of "$file")" != "$(size_of "$original")" ]; then
-            boot_problem loader "$loader has an outdated or truncated copy of ${path##*/}. $remedy"
-        fi
-    done
-    check_kernel "$starts"
-}
-
-# Set "entries", "folder", "loader" and "command" from a file or folder of a boot loader.
-read_loader() { # path
-    folder=$root/boot
-    case $1 in
-        */grub.cfg)
-            loader=GRUB
-            command="grub-mkconfig -o ${1#"$root"}"
-            if has_program grub2-mkconfig; then command="grub2-mkconfig -o ${1#"$root"}"; fi
-            if has_program update-grub; then command=update-grub; fi
-            entries=$(grub_entries "$1")
-            if grep -q '^[[:space:]]*blscfg' "$1"; then
-                command="kernel-install add $next /lib/modules/$next/vmlinuz"
-                entries=$(bls_entries "$folder" "$(grub_default "$1")")
-            fi ;;
-        */extlinux.conf)
-            loader=Extlinux command=update-extlinux
-            entries=$(extlinux_entries "$1") ;;
-        *)
-            folder=${1%/loader/entries} loader='The boot loader' command="kernel-install add $next /boot/vmlinuz-$next"
-            entries=$(systemd_boot_entries "$folder") ;;
-    esac
-    entries=$(echo "$entries" | grep . | with_versions "$folder")
-}
-# Read the loader that knows the next kernel, or else the one that has started this machine. Files of an earlier loader
-# may be left over, and a unified kernel image has no entry at all. False if none is known to be in use.
-find_loader() {
-    in_use=''
-    for place in "$root"/boot/grub*/grub.cfg "$root"/boot/efi/EFI/*/grub.cfg "$root/boot/extlinux.conf" "$root/boot/extlinux/extlinux.conf" \
-        "$root/boot/loader/entries" "$root/efi/loader/entries" "$root/boot/efi/loader/entries"; do
-        [ -e "$place" ] || continue
-        read_loader "$place"
-        has_entry "$next" && return
-        if has_entry "$running" || is_emptied_menu "$place"; then in_use=${in_use:-$place}; fi
-    done
-    [ -z "$in_use" ] || { read_loader "$in_use" && return; }
-    folder=$root/boot loader=GRUB command=update-grub entries=''
-    [ -e "$root/boot/grub/grubenv" ] && [ ! -e "$root/boot/grub/grub.cfg" ] && is_emptied_menu /dev/null
-}
-# Whether GRUB has started this machine and has no entry now, as after a full disk. Appliances read theirs from elsewhere.
-is_emptied_menu() { # grub.cfg
-    [ "$loader" = GRUB ] && [ -z "$entries" ] && [ -n "$boot_kernels" ] && is_started_by_grub &&
-        ! grep -v custom.cfg "$1" | grep -q -E '^[[:space:]]*(source|configfile) '
-}
-is_started_by_grub() {
-    grep -q -s 'BOOT_IMAGE=' "$root/proc/cmdline"
-}
-# A kernel that is installed while /boot is not mounted lands on the root file system, where no loader looks.
-check_mounts() {
-    set -- /boot
-    if tr -d '\000' 2>/dev/null <"$root/sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f" | grep -q -a systemd-boot; then
-        set -- /boot /efi /boot/efi
-    fi
-    for place in "$@"; do
-        grep -q -s -E "^[^#[:space:]]+[[:space:]]+$place/?[[:space:]]" "$root/etc/fstab" || continue
-        grep -q -s " $place " "$root/proc/mounts" ||
-            boot_problem loader "$place is not mounted, so the boot loader does not see the kernel $next. Mount it, and install the kernel again."
-    done
-}
-
-# Run a command in each ESP of proxmox-boot-tool, which keeps them unmounted; it gets the UUID. The mount is read-only,
-# and detached at once, so that it ends with its subshell. A disk that is gone is skipped, as that tool does.
-in_each_esp() { # command
-    tr -d '\r' <"$root/etc/kernel/proxmox-boot-uuids" | while read -r uuid || [ -n "$uuid" ]; do
-        device=$root/dev/disk/by-uuid/$uuid
-        if [ -n "$uuid" ] && [ -e "$device" ]; then (enter_esp "$device" "$uuid" && "$1" "$uuid") </dev/null; fi
-    done
-}
-enter_esp() { # device, UUID
-    place=$(awk -v device="$(readlink -f "$1")" '$1 == device { print $2; exit }' "$root/proc/mounts" 2>/dev/null)
-    [ -z "$place" ] || { cd "$place" && return; }
-    place=$(mktemp -d /run/nanny-esp.XXXXXX 2>&1) && why=$(mount -r "$1" "$place" 2>&1) && cd "$place" && umount -l "$place"
-    set -- $? "$2"
-    rmdir "$place" 2>/dev/null
-    [ "$1" -eq 0 ] && return
-    boot_problem loader "The ESP $2 cannot be read ($(echo "${why:-$place}" | head -n 1)). See 'proxmox-boot-tool status'."
-    return 1
-}
-check_esp() { # UUID; the firmware may start from any of them
-    # After a change of the loader, the files of the earlier one stay.
-    if [ -d loader/entries ] && { [ ! -d grub ] || { [ -d "$root/sys/firmware/efi" ] && [ ! -e EFI/proxmox/grubx64.efi ]; }; }; then
-        entries=$(systemd_boot_entries . | with_versions .)
-    else
-        entries=$(grub_entries grub/grub.cfg 2>/dev/null | with_versions .)
-    fi
-    check_entries . "The ESP $1" 'proxmox-boot-tool refresh'
-    echo read
-}
-check_esps() {
-    found=$(in_each_esp check_esp)
-    echo "$found" | grep -v -x -e read -e ''
-    [ -n "$found" ] ||
-        boot_problem loader "No ESP in /etc/kernel/proxmox-boot-uuids exists, so new kernels reach none. See 'proxmox-boot-tool status'."
-    echo "$found" | grep -q -x read || check_kernel "$next"
 }
 
 # ---- All of it -------------------------------------------------------------------------------------------------------
@@ -497,10 +320,12 @@ unaccepted() {
 boot_problems() { # after read_kernels
     if [ -n "$(pinned_kernels)" ] && [ ! -e "$root/boot/vmlinuz-$next" ]; then
         boot_problem loader "The pinned kernel $next is not installed. Run 'proxmox-boot-tool kernel unpin'."
-    elif [ -s "$root/etc/kernel/proxmox-boot-uuids" ]; then
+    elif uses_boot_tool; then
         check_esps
     else
         [ "$next" = "$running" ] || check_mounts
-        if find_loader; then check_entries "$folder" "$loader" "$command"; elif [ -n "$boot_kernels" ]; then check_kernel "$next"; fi
+        starts=${boot_kernels:+$next}
+        if find_loader; then check_entries "$folder" "$loader" "$command"; fi
+        check_kernel "$starts"
     fi
 }

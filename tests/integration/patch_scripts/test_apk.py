@@ -169,3 +169,16 @@ def test_a_package_stays_if_its_tested_version_has_gone(apk_3):
         9,
         [("pkg9", "tested_gone")],
     )
+
+
+@pytest.mark.parametrize(
+    ("repositories", "expected"),
+    [
+        ("/media/cdrom/apks\n#http://mirror.example/alpine/v3.20/main\n\n", ["repository_missing"]),
+        ("/media/cdrom/apks\nhttp://mirror.example/alpine/v3.20/main\n", []),
+    ],
+)
+def test_the_medium_of_the_installer_is_no_repository(alpine, repositories, expected):
+    (alpine.root / "etc/apk/repositories").write_text(repositories)
+    done = alpine.patch(["busybox", "ash"], "apk", "--dry-run")
+    assert [caution.code for caution in read(done.stdout).cautions] == expected

@@ -27,12 +27,15 @@ def disk(tmp_path: Path) -> BootDisk:
     return made
 
 
-def reported(disk: BootDisk, call: str, plan: str = "") -> list[Caution]:
-    """Return the warnings that a function prints in a dry run of apt.sh."""
+def printed(disk: BootDisk, call: str, plan: str = "") -> str:
+    """Return what a function prints in a dry run of apt.sh."""
     (disk.folder / "plan").write_text(plan)
-    parts = "".join(f". {FOLDER}/{name}.sh\n" for name in ("common", "room", "next_boot", "boot_report"))
-    output = disk.shell(f"{parts}trap - EXIT; self=apt.sh dry_run=true work={disk.folder}; {call} $work/plan")
-    return note.read(output.encode()).cautions
+    parts = "".join(f". {FOLDER}/{name}.sh\n" for name in ("common", "room", "next_boot", "boot_loader", "boot_report"))
+    return disk.shell(f"{parts}trap - EXIT; self=apt.sh dry_run=true work={disk.folder}; {call} $work/plan")
+
+
+def reported(disk: BootDisk, call: str, plan: str = "") -> list[Caution]:
+    return note.read(printed(disk, call, plan).encode()).cautions
 
 
 def test_the_script_fits_into_a_request_to_the_guest_agent() -> None:
@@ -175,6 +178,8 @@ def add_esp(disk: BootDisk, uuid: str, *versions: str, has_grub: bool) -> None:
 @pytest.mark.parametrize("has_grub", [False, True])
 def test_each_esp_of_proxmox_boot_tool_must_be_in_step(disk: BootDisk, has_grub: bool) -> None:
     disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\nDEAD-0000\nBBBB-0002")
+    assert disk.problems() == {}  # GRUB has read this kernel from /boot
+    disk.write("proc/cmdline", f"BOOT_IMAGE=/vmlinuz-{OLD} ro\n")
     assert "No ESP" in disk.problems()["loader"]
     add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=has_grub)
     assert disk.problems() == {}
@@ -190,8 +195,70 @@ def test_an_esp_that_cannot_be_mounted_is_no_pass(disk: BootDisk) -> None:
     disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
     disk.write("dev/disk/by-uuid/AAAA-0001")
     disk.program("mktemp", f"mkdir {disk.folder}/place && echo {disk.folder}/place")
+    disk.program("unshare", 'shift; exec "$@"')
     disk.program("mount", "echo 'mount: wrong fs type, bad option, bad superblock' >&2; exit 32")
     assert "bad superblock" in disk.problems()["loader"]
+
+
+def test_an_esp_is_mounted_only_in_a_namespace_of_its_own(disk: BootDisk) -> None:
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    add_esp(disk, "AAAA-0001", OLD, has_grub=True)
+    disk.write("proc/mounts", "/dev/sda1 / ext4 rw 0 0\n")
+    place = disk.folder / "place"
+    disk.program("mktemp", f"mkdir {place} && echo {place}")
+    disk.program("unshare", f'exec {shutil.which("unshare")} --map-root-user "$@"')
+    disk.program("mount", f'exec {shutil.which("mount")} -n --bind {disk.root}/AAAA-0001 "$4"')
+    assert f"no entry for the kernel {NEW}" in disk.problems()["loader"]
+    assert not place.exists()  # a mount point could not have been removed
+
+
+def test_an_esp_for_the_other_mode_of_the_firmware_is_skipped(disk: BootDisk) -> None:
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\nBBBB-0002\n")
+    add_esp(disk, "AAAA-0001", NEW, OLD, has_grub=False)
+    add_esp(disk, "BBBB-0002", OLD, has_grub=True)
+    assert "BBBB-0002" in disk.problems()["loader"]
+    disk.write("sys/firmware/efi/systab")
+    assert disk.problems() == {}
+
+
+def test_the_daily_check_mounts_no_esp_while_nothing_is_new(tmp_path: Path) -> None:
+    disk = BootDisk(tmp_path)
+    disk.kernel(OLD)
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    disk.write("dev/disk/by-uuid/AAAA-0001")
+    disk.program("mktemp", "echo 'mktemp: Read-only file system' >&2; exit 1")
+    disk.write("proc/stat", "btime 9999999999\n")
+    assert reported(disk, "report_next_boot") == []
+    disk.write("proc/stat", "btime 1\n")
+    assert [caution.subject for caution in reported(disk, "report_next_boot")] == ["loader"]
+
+
+def test_the_menu_of_grub_does_not_count_after_a_change_to_systemd_boot(disk: BootDisk) -> None:
+    disk.write(GRUB, grub_menu(OLD))
+    disk.write("proc/cmdline", "root=/dev/sda1 ro\n")
+    variable = "sys/firmware/efi/efivars/LoaderInfo-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f"
+    disk.write(variable, b"\6\0\0\0" + "systemd-boot 257".encode("utf-16-le"))
+    assert disk.problems() == {}
+
+
+def test_a_dkms_module_that_is_not_loaded_is_only_named(disk: BootDisk) -> None:
+    disk.dkms("v4l2loopback", OLD)
+    disk.write(f"lib/modules/{OLD}/modules.dep", f"{NETWORK}:\n")
+    assert disk.problems() == {}
+    assert reported(disk, "report_next_boot", f"proxmox-kernel-{NEWER}-signed\t\t6.17.2-1\n") == []
+    assert "v4l2loopback" in printed(disk, "dry_run=false; report_next_boot")
+    disk.load("v4l2loopback", taint="(OE)")
+    assert list(disk.problems()) == ["v4l2loopback"]
+
+
+def test_dropped_helpers_and_idle_file_systems_raise_no_alarm(disk: BootDisk) -> None:
+    disk.modules(OLD, [f"kernel/{path}.ko" for path in ("drivers/net/libie", "drivers/net/libeth", "fs/ntfs/ntfs")])
+    disk.load("libie", users="igc,")
+    disk.load("libeth", users="libie,")
+    disk.load("ntfs")
+    assert disk.problems() == {}
+    disk.write("proc/mounts", "/dev/sdb1 /data ntfs ro 0 0\n")
+    assert list(disk.problems()) == ["ntfs"]
 
 
 def test_boot_loader_specification_of_rhel(tmp_path: Path) -> None:

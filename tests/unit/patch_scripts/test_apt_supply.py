@@ -14,6 +14,7 @@ class Repository:
     suite: str
     origin: str
     offers: str = ""
+    label: str = "x"
 
     @property
     def index(self) -> str:
@@ -31,7 +32,7 @@ NOBLE = Repository("http://archive.ubuntu.com/ubuntu", "noble", "Ubuntu", "base-
 def policy(installed: list[str], repositories: list[Repository]) -> str:
     text = "Package files:\n 100 /var/lib/dpkg/status\n     release a=now\n"
     for one in repositories:
-        text += f" {one.index}     release v=13,o={one.origin},a=stable,n={one.suite},l=x,c=main,b=amd64\n"
+        text += f" {one.index}     release v=13,o={one.origin},a=stable,n={one.suite},l={one.label},c=main,b=amd64\n"
     text += "Pinned packages:\n"
     for name in installed:
         text += f"{name}:\n  Installed: 1\n  Candidate: 1\n  Version table:\n *** 1 500\n"
@@ -62,6 +63,8 @@ def lacking(
         ("pve-manager ceph-osd proxmox-backup-server", [MAIN, SECURITY, PVE], ["Ceph", "Proxmox Backup Server"]),
         ("pmg-api ceph-osd", [MAIN, SECURITY], ["Proxmox Mail Gateway"]),
         ("", [MAIN], ["Debian security"]),
+        ("", [replace(MAIN, uri="http://archive.debian.org/debian")], []),
+        pytest.param("", [replace(MAIN, uri="http://aptly.example/all", label="all trixie")], [], id="aptly"),
         ("", [VENDOR], ["Debian"]),
         ("", [replace(MAIN, uri="cdrom://[Debian]")], ["Debian"]),
         ("", [replace(MAIN, suite="bookworm"), replace(SECURITY, suite="bookworm-security")], ["Debian"]),
