@@ -129,6 +129,8 @@ class CveCoverage:
     targets: dict[Coverage, int]
     #: Sentences on missing and stale data; only without any does an empty list mean that nothing is open.
     warnings: list[str]
+    #: Guests that nanny-ops cannot patch, and whose CVEs no check or feed would tell; ``targets`` omits them.
+    left_alone: int = 0
 
 
 @dataclass(frozen=True, kw_only=True)

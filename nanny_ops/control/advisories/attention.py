@@ -5,11 +5,11 @@ from datetime import datetime
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.advisories import deadline, totals
+from nanny_ops.control.advisories import query as advisory_query
 from nanny_ops.control.advisories.store import exposure_store, feed_store
 from nanny_ops.control.advisories.store.exposure_store import TotalFilter
 from nanny_ops.control.advisories.store.history_store import Overdue
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.settings import Settings
 
 #: CVEs that are named.
@@ -31,9 +31,6 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> CveAttent
     if not any(row.digest for row in feed_store.every(tx).values()):
         return CveAttention()
     rows, count = exposure_store.page(tx, person.teams, TotalFilter(exploited=True), totals.CRITICAL, MAX_NAMED, 0)
-    targets = exposure_store.count_targets(tx, person.teams)
+    targets, _ = advisory_query.count_targets(tx, person.teams)
     unknown = targets.get("unknown", 0) + targets.get("not_covered", 0)
-    if unknown:  # no check or feed would tell the CVEs of a guest that is left alone
-        matched = exposure_store.targets(tx, person.teams, brief=True).values()
-        unknown -= len(left_alone.of_guests(tx, [row.id for row in matched if row.coverage != "covered"]))
     return CveAttention(deadline.overdue(tx, person, settings, now), [row.cve for row in rows], count, unknown)

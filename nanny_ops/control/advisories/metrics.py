@@ -33,7 +33,9 @@ def exposition(tx: Tx, person: Person, settings: Settings, now: datetime) -> byt
     gauges = {name: Gauge(f"nanny_{name}", *about, registry=registry) for name, about in GAUGES.items()}
     for team_id in person.teams:
         member, team = person.within(team_id), names.get(team_id, team_id)
-        targets = advisory_query.coverage(tx, member, now).targets
+        found = advisory_query.coverage(tx, member, now)
+        targets = found.targets
+        gauges["cve_targets"].labels(team, "left_alone").set(found.left_alone)
         for coverage in get_args(Coverage):
             gauges["cve_targets"].labels(team, coverage).set(targets.get(coverage, 0))
         rows = [row for row in exposure_store.totals(tx, team_id).values() if row.open]

@@ -11,6 +11,7 @@ from nanny_ops.control.advisories.api import feed as feed_api
 from nanny_ops.control.advisories.api import report as cve_report_api
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router, parse
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.reports import cve_file
 from nanny_ops.protocol.cve import ID as CVE_ID
@@ -54,7 +55,9 @@ async def show_cve(
 async def list_targets(visit: AsVisit, paging: Paging, coverage: Coverage | Literal[""] = "") -> Response:
     """Show how far the advisories cover each host and guest."""
     listed = await cve_api.list_cve_targets(visit.person, visit.control, paging, coverage or None)
-    return visit.render("cve_target_list.html", listed=listed, coverage=coverage)
+    ids = [row.target_id for row in listed.items if row.coverage in advisory_query.WITHOUT_DATA]
+    alone = await visit.control.database.read(lambda tx: left_alone.of_guests(tx, ids))
+    return visit.render("cve_target_list.html", listed=listed, coverage=coverage, alone=alone)
 
 
 @router.get("/cve-targets/{target_id}")

@@ -16,12 +16,14 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.advisories.store import acceptance_store, exposure_store, feed_store, history_store
 from nanny_ops.control.advisories.store.exposure_store import COUNTED, Exposure, MatchedTarget, Total, TotalFilter
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.protocol.cve import AdvisoryFeed, Coverage, Cve, CveCoverage, CveFinding, CveRow, CveState, CveTarget
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 from nanny_ops.protocol.text.plural import counted
 
 STATES: tuple[CveState, ...] = get_args(CveState)
+WITHOUT_DATA = frozenset({"unknown", "not_covered"})
 NO_AGENT = "No agent runs there."
 NO_ADVISORIES = (
     "There are no advisories, so nothing is known. An admin switches them on with the setting advisory_feeds, or "
@@ -39,8 +41,11 @@ def page(tx: Tx, person: Person, wanted: TotalFilter, limit: int, offset: int) -
 def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
     """Return what the lists of CVEs cannot tell."""
     if not _has_advisories(tx):
-        return CveCoverage(targets={"unknown": len(target.of_teams(tx, person.teams))}, warnings=[NO_ADVISORIES])
-    counts, stored = exposure_store.count_targets(tx, person.teams), feed_store.every(tx)
+        rows = [one.row for one in target.of_teams(tx, person.teams)]
+        alone = len(reasons_left_alone(tx, rows))
+        return CveCoverage(targets={"unknown": len(rows) - alone}, warnings=[NO_ADVISORIES], left_alone=alone)
+    counts, alone = count_targets(tx, person.teams)
+    stored = feed_store.every(tx)
     needed = feed_catalogue.needed_by(exposure_store.releases(tx, person.teams))
     warnings = [problem for feed in needed if (problem := target.problem_of(feed, stored, now))]
     warnings += [] if counts else ["No host or guest has been matched yet."]
@@ -52,7 +57,23 @@ def coverage(tx: Tx, person: Person, now: datetime) -> CveCoverage:
     for name, sentence in sentences.items():
         if name in counts:
             warnings.append(sentence.format(counted(counts[name], "host or guest", "hosts and guests")))
-    return CveCoverage(targets=counts, warnings=warnings)
+    return CveCoverage(targets=counts, warnings=warnings, left_alone=alone)
+
+
+def count_targets(tx: Tx, teams: Collection[str]) -> tuple[dict[Coverage, int], int]:
+    """Count the matched targets by coverage, and apart from them the guests that are left alone."""
+    counts = exposure_store.count_targets(tx, teams)
+    if counts.keys().isdisjoint(WITHOUT_DATA):
+        return counts, 0
+    rows = exposure_store.targets(tx, teams, brief=True)
+    alone = Counter(rows[key].coverage for key in reasons_left_alone(tx, rows.values()))
+    return dict(Counter(counts) - alone), alone.total()
+
+
+def reasons_left_alone(tx: Tx, rows: Iterable[MatchedTarget]) -> dict[str, str]:
+    """Return why guests have no data and will get none, by id."""
+    found = left_alone.of_guests(tx, [row.id for row in rows if row.coverage in WITHOUT_DATA])
+    return {key: alone.reason for key, alone in found.items()}
 
 
 def exploited_problem(tx: Tx, now: datetime) -> str:
@@ -118,7 +139,8 @@ def of_target(
     found = [_finding(row, vuln, facts[vuln.cve], reasons) for vuln in vulns]
     found = [one for one in found if everything or _is_open(one)]
     found.sort(key=_urgency, reverse=True)
-    return describe_target(row if _has_advisories(tx) else replace(row, why=NO_ADVISORIES)), found
+    why = row.why if _has_advisories(tx) else NO_ADVISORIES
+    return describe_target(replace(row, why=reasons_left_alone(tx, [row]).get(key, why))), found
 
 
 def show(tx: Tx, person: Person, cve: str, now: datetime) -> tuple[Cve, list[CveFinding]]:
@@ -155,8 +177,10 @@ def _has_advisories(tx: Tx) -> bool:
 
 def _targets(tx: Tx, teams: Collection[str]) -> dict[str, MatchedTarget]:
     if _has_advisories(tx):
-        return exposure_store.targets(tx, teams, brief=True)
-    return {one.row.id: replace(one.row, why="There are no advisories.") for one in target.of_teams(tx, teams)}
+        rows = exposure_store.targets(tx, teams, brief=True)
+    else:
+        rows = {one.row.id: replace(one.row, why="There are no advisories.") for one in target.of_teams(tx, teams)}
+    return rows | {key: replace(rows[key], why=why) for key, why in reasons_left_alone(tx, rows.values()).items()}
 
 
 def _row(row: Total, facts: Facts) -> CveRow:

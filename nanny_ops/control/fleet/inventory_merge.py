@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import series, stored_exclusion
+from nanny_ops.control.fleet import left_alone, series, stored_exclusion
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
@@ -217,6 +217,7 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     fresh: list[Guest] = []
     changed: list[Guest] = []
     changes: list[Change] = []
+    from_images: dict[str, str] = {}
     for vmid, (report, body) in reported.items():
         old = known.get(vmid)
         if old is not None and _has_newer_report(context, old):
@@ -229,9 +230,12 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
         (fresh if old is None else changed).append(new)
         if old is not None and old.kind != new.kind:
             fleet_installed.forget(tx, context.place.scope, f"{old.kind}:{vmid}")
+        if old is not None and body.get("has_entrypoint") and not bodies.get(vmid, {}).get("has_entrypoint"):
+            from_images[new.id] = f"lxc:{vmid}"
         changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
     inventory_store.add_guests(tx, fresh)
     inventory_store.change_guests(tx, changed)
+    left_alone.forget_updates(tx, context.place.scope, from_images)
     view: dict[int, Any] = {**known, **{row.vmid: row for row in (*fresh, *changed)}}
     changes += _statuses(tx, context, view, reported.keys())
     _mark_unknown(tx, context, view, nodes)

@@ -14,7 +14,7 @@ from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_system
-from nanny_ops.control.fleet.store import evidence_store, selection_store
+from nanny_ops.control.fleet.store import evidence_store, patch_status_store, selection_store
 from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, Evidence
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, ListedGuest
@@ -104,6 +104,12 @@ def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, LeftAlone]:
     return found
 
 
+def forget_updates(tx: Tx, scope: str, targets: Mapping[str, str]) -> None:
+    """Drop the updates that earlier checks have found on guests that are now left alone; ``targets`` are by our id."""
+    for key in of_guests(tx, targets):
+        patch_status_store.forget_updates(tx, scope, targets[key])
+
+
 def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime) -> Exclusion | None:
     """Return the exclusion that a guest has at a time; a host, given as None, has none."""
     if guest is None:
@@ -142,20 +148,14 @@ def after_order(
 
 
 def _of_container(evidence: Evidence) -> LeftAlone | None:
-    if _is_from_image(evidence.reported):
+    # An agent before 0.5.0 does not report the entry point, and nothing else tells a container from an image.
+    if evidence.reported.get("has_entrypoint"):
         return _FROM_IMAGE
     if not evidence.ostype or script_for(guest_system.system_names(evidence))[0]:
         return None
     if evidence.ostype == "unmanaged":
         return _UNMANAGED
     return _with_own_updater(NAMES.get(evidence.ostype, evidence.ostype))
-
-
-def _is_from_image(reported: Mapping[str, Any]) -> bool:
-    if reported.get("has_entrypoint") is not None:
-        return bool(reported["has_entrypoint"])
-    # An agent before 0.5.0 does not report the entry point. Proxmox VE sets this option together with it.
-    return "host-managed=1" in str(reported.get("net0") or "").split(",")
 
 
 def _of_virtual_machine(evidence: Evidence) -> LeftAlone | None:

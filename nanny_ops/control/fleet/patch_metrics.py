@@ -7,7 +7,7 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 HELP = {
-    "nanny_updates_state": "Whether a host or guest is up_to_date, has updates pending, or is unknown.",
+    "nanny_updates_state": "Whether a host or guest is up_to_date, has updates pending, is left_alone, or is unknown.",
     "nanny_updates_pending": "Packages to update; absent if that is unknown.",
     "nanny_security_updates_pending": "Known security updates among them, also held ones; absent if it is unknown.",
     "nanny_image_updates_pending": "Container images of a guest that are known to have an update.",
@@ -25,7 +25,7 @@ def exposition(rows: Iterable[UpkeepRow]) -> bytes:
             cluster=row.cluster_name or row.node,
             key=row.guest_id or row.agent_id or "",
         )
-        lines["nanny_updates_state"].append(f"{labels},{written(state=row.state)}}} 1")
+        lines["nanny_updates_state"].append(f"{labels},{written(state=_state(row))}}} 1")
         for name, count in (("nanny_updates_pending", row.pending), ("nanny_security_updates_pending", row.security)):
             if count or (count == 0 and row.package_state != "unknown"):
                 lines[name].append(f"{labels}}} {count}")
@@ -36,3 +36,8 @@ def exposition(rows: Iterable[UpkeepRow]) -> bytes:
         f"# HELP {name} {HELP[name]}\n# TYPE {name} gauge\n" + "".join(f"{name}{{{line}\n" for line in samples)
         for name, samples in lines.items()
     ).encode()
+
+
+def _state(row: UpkeepRow) -> str:
+    """Return the state of a target; no check would end the ``unknown`` of a guest that nanny-ops cannot patch."""
+    return row.state if row.kept_by in ("", "admin") else "left_alone"

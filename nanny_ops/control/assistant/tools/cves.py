@@ -12,7 +12,8 @@ from nanny_ops.control.advisories.store import exposure_store, feed_store
 from nanny_ops.control.advisories.store.exposure_store import TotalFilter
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.target_filter import Check, Name
-from nanny_ops.control.assistant.tool import MAX_NAMED, Tool, Verdict, count, extend, insufficient, join_first, tally
+from nanny_ops.control.assistant.tool import MAX_NAMED, Tool, Verdict, count, extend, insufficient, join_first
+from nanny_ops.control.assistant.tools.patched_only import tally_patched
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.assistant import ToolResult
 from nanny_ops.protocol.cve import STATE_WORDS, CveFinding, normalize
@@ -54,7 +55,7 @@ def _named(view: FleetView, args: CveCheck, targets: Sequence[Target], names: Se
         is_known = len(found) == len(names) and not any(one.state in DOUBTFUL for one in found)
         verdicts.append((target, True if vulns else False if is_known else None, _values(vulns or found)))
     subject = " or ".join(names)
-    result = tally(verdicts, args, f"have {subject}", f"do not have {subject}", NO_DATA, SOURCE)
+    result = tally_patched(view, verdicts, args, f"have {subject}", f"do not have {subject}", NO_DATA, SOURCE)
     keys = set(map(_key, targets))
     for cve, findings in shown:
         rating = f"{cve.severity} and exploited" if cve.exploited else cve.severity
@@ -82,7 +83,9 @@ def _any(view: FleetView, args: CveCheck, targets: Sequence[Target]) -> ToolResu
         verdicts.append((target, holds, {"open": row.open, "exploited": row.exploited} if row else {}))
     verdicts.sort(key=lambda verdict: (-verdict[2].get("exploited", 0), -verdict[2].get("open", 0)))
     subject = "exploited CVEs" if args.exploited else "CVEs that can be fixed or are exploited"
-    result = tally(verdicts, args, f"have {subject}", f"have no {subject}", f"{NO_DATA}, or only a part of it", SOURCE)
+    result = tally_patched(
+        view, verdicts, args, f"have {subject}", f"have no {subject}", f"{NO_DATA}, or only a part of it", SOURCE
+    )
     if args.invert or not result.subjects:
         return result
     if len(targets) == 1:

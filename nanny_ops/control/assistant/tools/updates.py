@@ -23,8 +23,8 @@ from nanny_ops.control.assistant.tool import (
     listed,
     minute,
     refs,
-    tally,
 )
+from nanny_ops.control.assistant.tools.patched_only import is_left_alone, tally_patched
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import end_of_life_store, package_set_store
@@ -129,8 +129,8 @@ def scan_status(view: FleetView, args: Check) -> ToolResult:
     for target in args.machines(view):
         looked_at = view.upkeep[target].kept.looked_at if target in view.upkeep else None
         values = {"status": target.status, "dry_run": minute(looked_at) or "never"}
-        verdicts.append((target, not is_scanned(view, target), values))
-    return tally(verdicts, args, "have no current dry run", "have a current dry run", "", UPKEEP)
+        verdicts.append((target, None if is_left_alone(view, target) else not is_scanned(view, target), values))
+    return tally_patched(view, verdicts, args, "have no current dry run", "have a current dry run", "", UPKEEP)
 
 
 def held_packages(view: FleetView, args: Filter) -> ToolResult:
@@ -221,7 +221,9 @@ def reboot_required(view: FleetView, args: Check) -> ToolResult:
             "services_to_restart": join_first(report.get("services", [])),
         }
         verdicts.append((target, needed if needed or is_scanned(view, target) else None, values))
-    return tally(verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPKEEP)
+    return tally_patched(
+        view, verdicts, args, "need a reboot", "need no reboot", "no current dry run reports it", UPKEEP
+    )
 
 
 def end_of_life(view: FleetView, args: Check) -> ToolResult:
@@ -234,7 +236,7 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
         values = {"system": name, "support": end.state, "until": end.day}
         verdicts.append((target, None if end.state == "unknown" else end.state in {"ended", "ending"}, values))
     yes, no = "run a release at or near its end of life", "run a supported release"
-    return tally(verdicts, args, yes, no, "the release is not known", UPKEEP)
+    return tally_patched(view, verdicts, args, yes, no, "the release is not known", UPKEEP)
 
 
 def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResult:
@@ -251,7 +253,7 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
         f" of {join_first(args.packages)}" if args.packages else ""
     )
     reason = NO_SCAN + (", or a repository does not mark security updates" if security and unmarked else "")
-    result = tally(verdicts, args, f"have {subject}", f"have no {subject}", reason, UPKEEP)
+    result = tally_patched(view, verdicts, args, f"have {subject}", f"have no {subject}", reason, UPKEEP)
     total = sum(map(len, found.values()))
     if args.packages and not expand(view, args.packages) and result.status == "ok":
         caveat = "That may not be its package's name, or its fix may be newer than the dry runs."
@@ -259,7 +261,7 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
             result, summary=f"No dry run has ever listed {join_first(args.packages)}. {caveat} {result.summary}"
         )
     if result.status != "ok":
-        return extend(result, "Say 'scan them' to get one.")
+        return extend(result, "Say 'scan them' to get one." if result.unknown else "")
     if args.invert or not total:
         return result
     if len(found) == 1:

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet.store.inventory_store import chunks
 #: made by a script that its order named.
 APPLIANCE, NAMED_SCRIPT = "appliance", "named_script"
 #: The keys that are read of a guest's body, and of the body of its patch status.
-REPORTED = ("guest_agent", "agent", "has_entrypoint", "net0")
+REPORTED = ("guest_agent", "agent", "has_entrypoint")
 CHECKED = ("system", APPLIANCE, NAMED_SCRIPT)
 
 

@@ -204,6 +204,14 @@ def pending(
     return found
 
 
+def forget_updates(tx: Tx, scope: str, target: str) -> None:
+    """Delete the packages of a guest; it then counts as never checked, not as up to date."""
+    members = select(agents.c.id).where(func.coalesce(agents.c.cluster_pk, agents.c.id) == scope)
+    tx.connection.execute(delete(packages).where(packages.c.agent_id.in_(members), packages.c.target == target))
+    of_target = (upkeep.c.scope == scope) & (upkeep.c.target == target)
+    tx.connection.execute(update(upkeep).where(of_target).values(looked_at=None))
+
+
 def _members(tx: Tx, teams: Collection[str], scopes: Collection[str] | None) -> dict[str, str]:
     """Return the scope of each agent that is not revoked."""
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)

@@ -9,7 +9,8 @@ import pytest
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import installed, left_alone, patch_status, selection
+from nanny_ops.control.fleet import installed, left_alone, patch_metrics, patch_status, selection
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import scheduled_scan
@@ -48,7 +49,7 @@ def kept_by(kind: str, ostype: str, reported: dict[str, Any], checked: dict[str,
         ("alpine", {}, {"appliance": "openwrt"}, "own_tools"),
         ("debian", {"has_entrypoint": True}, CHECKED_AS_DEBIAN, "new_image"),
         ("unmanaged", {"has_entrypoint": True}, {}, "new_image"),
-        ("alpine", {"net0": "name=eth0,host-managed=1,type=veth"}, {}, "new_image"),
+        ("alpine", {"net0": "name=eth0,host-managed=1,type=veth"}, {}, ""),
         ("alpine", {"net0": "name=eth0,host-managed=1,type=veth", "has_entrypoint": False}, {}, ""),
     ],
 )
@@ -115,6 +116,23 @@ def test_a_container_from_an_image_is_not_up_to_date_by_an_earlier_check(sim: Si
     sim.report("web", body={"has_entrypoint": True})
     assert row_of(sim, "web").state == "unknown"
     assert row_of(sim, "web").kept_by == "new_image"
+
+
+def test_the_updates_of_an_earlier_check_go_for_a_container_from_an_image(sim: SimulatedFleet) -> None:
+    check(sim)
+    sim.report("web", body={"has_entrypoint": True})
+    row = row_of(sim, "web")
+    sim.database.write_now(lambda tx: left_alone.forget_updates(tx, "c", {row.guest_id or "": row.target}))
+    pending = sim.database.read_now(lambda tx: patch_status_store.pending(tx, PERSON.teams))
+    assert ("c", row.target) not in pending
+    assert ("c", row_of(sim, "wiki").target) in pending
+
+
+@sqlite
+def test_prometheus_does_not_call_an_appliance_unknown(sim: SimulatedFleet) -> None:
+    sim.report("web", ostype="gentoo")
+    assert b'state="left_alone"' in patch_metrics.exposition([row_of(sim, "web")])
+    assert b'state="unknown"' in patch_metrics.exposition([row_of(sim, "wiki")])
 
 
 @sqlite

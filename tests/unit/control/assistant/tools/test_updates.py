@@ -1,6 +1,7 @@
 from datetime import timedelta
 
 from nanny_ops.control.db.tables.core import packages
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.unit.control.assistant.site import TEAM, Site
@@ -11,6 +12,15 @@ def test_pending_updates_are_counted_and_unscanned_guests_are_unknown(known: Sit
     assert {row["name"]: row["updates"] for row in found.rows} == {"web1": 3, "web2": 1, "db1": 1, "pve1": 1}
     assert found.unknown == ["backup", "legacy"]
     assert known.call("pending_updates", invert=True, kind="guest").subjects == ["wiki"]
+
+
+def test_an_appliance_is_named_apart_from_the_unknown(site: Site) -> None:
+    site.change(guests, "wiki", ostype="nixos")
+    for tool in ("pending_updates", "scan_status", "reboot_required", "end_of_life"):
+        found = site.call(tool)
+        assert "wiki" not in found.unknown + found.subjects
+        assert "wiki (own updater)" in found.summary
+    assert "scan" not in site.call("pending_updates", targets=["wiki"]).summary
 
 
 def test_software_includes_its_libraries(known: Site) -> None:
