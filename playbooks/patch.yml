@@ -12,6 +12,9 @@
   tasks:
     - name: Patch through the agent
       nanny.ops.order:
+        url: "{{ nanny_control_plane.url | default(omit) }}"
+        ca_file: "{{ nanny_control_plane.ca_file | default(omit, true) }}"
+        validate_certs: "{{ nanny_control_plane.validate_certs | default(omit) }}"
         agent_id: "{{ nanny.agent_id }}"
         vmid: "{{ nanny.vmid | default(omit, true) }}"
         mode: "{{ patch_mode | default('apply') }}"

@@ -13,6 +13,7 @@ from tests.integration.collection.conftest import PATIENCE, Ansible
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.processes import TIME_LIMIT
+from tests.support.tree import ROOT
 
 GUESTS = 1000
 #: Ansible is slow where all cores are busy; each of a test's programs has its own limit.
@@ -134,3 +135,23 @@ def test_inventory_fails_with_401_on_a_wrong_token(ansible: Ansible, tmp_path: P
     )
     assert done.returncode != 0
     assert "401" in done.stderr
+
+
+def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
+    ansible: Ansible, fleet: Agent, tmp_path: Path
+) -> None:
+    file = tmp_path / "nanny.yml"
+    file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url, "kinds": ["host"]}))
+    # No agent runs, so the order is one that the control plane refuses at once.
+    options = ["-i", str(file), "--limit", "pve50", "-e", "patch_exclude=no/package", "--check"]
+    done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options, NANNY_OPS_URL="")
+    assert '"status": 422' in done.stdout, done.stdout
+
+
+def test_a_relative_ca_file_is_beside_the_inventory(ansible: Ansible, fleet: Agent, tmp_path: Path) -> None:
+    file = tmp_path / "nanny.yml"
+    file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "ca_file": "ca.pem", "kinds": ["host"]}))
+    found = listed(ansible, file)["_meta"]["hostvars"]["pve50"]["nanny_control_plane"]
+    assert found == {"url": ansible.url, "ca_file": str(tmp_path / "ca.pem"), "validate_certs": True}
+    missing = ansible.program("ansible-inventory", "-i", str(file), "--list", NANNY_OPS_URL="https://127.0.0.1:9")
+    assert f"There is no file {tmp_path / 'ca.pem'}" in " ".join(missing.stderr.split())

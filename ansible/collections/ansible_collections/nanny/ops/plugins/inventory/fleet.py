@@ -12,6 +12,9 @@ description:
   - Gets all hosts with an agent and their guests from the control plane, 2000 per request.
   - All data about a host is in its variable C(nanny), with further reported details in C(nanny.facts).
   - An order for it needs C(nanny.agent_id) and C(nanny.vmid).
+  - The variable C(nanny_control_plane) has the C(url), C(ca_file) and C(validate_certs) of this inventory, for
+    tasks that call the control plane. The token is in no variable.
+  - A relative O(ca_file) in the inventory file is looked for beside that file, and then in the current directory.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -77,6 +80,7 @@ keyed_groups:
     prefix: arch
 """
 
+import os
 import re
 from collections import Counter
 
@@ -100,6 +104,8 @@ UNREACHABLE_VARS = {
 }
 UNSAFE_CHARACTERS = re.compile(r"[^A-Za-z0-9._-]")
 CONNECTION = ("url", "token", "ca_file", "validate_certs", "request_timeout", "request_tries")
+#: The options that hosts get as a variable; ``ansible-inventory`` prints it, so the token is not among them.
+PUBLIC = ("url", "ca_file", "validate_certs")
 
 
 class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
@@ -114,28 +120,31 @@ class InventoryModule(BaseInventoryPlugin, Constructable, Cacheable):
     def parse(self, inventory, loader, path, cache=True):
         """Read the file, get the hosts from the cache or the control plane, and fill the inventory."""
         super().parse(inventory, loader, path)
-        self._read_config_data(path)
-        rows = self._rows(self.get_cache_key(path), cache)
+        config = self._read_config_data(path)
+        settings = {name: self._templated(self.get_option(name)) for name in CONNECTION}
+        if config.get("ca_file"):  # Ansible has already taken it for a path in the current directory
+            settings["ca_file"] = find_beside(path, str(self._templated(config["ca_file"])))
+        rows = self._rows(settings, self.get_cache_key(path), cache)
         kinds, templates = set(self.get_option("kinds")), self.get_option("templates")
         wanted = [row for row in rows if row["kind"] in kinds and (templates or not row["template"])]
         options = _Options(self)
         for name, row in unique_names(wanted):
             self._add(name, row, options)
+            inventory.set_variable(name, "nanny_control_plane", {key: settings[key] for key in PUBLIC})
 
-    def _rows(self, key, cache):
+    def _rows(self, settings, key, cache):
         cached = self.get_option("cache")
         if cached and cache and key in self._cache:
             return self._cache[key]
         try:
-            rows = control_plane({name: self._option(name) for name in CONNECTION}).every("hosts", page=PAGE)
+            rows = control_plane(settings).every("hosts", page=PAGE)
         except ControlPlaneError as error:
             raise AnsibleParserError(str(error)) from error
         if cached:
             self._cache[key] = rows
         return rows
 
-    def _option(self, name):
-        value = self.get_option(name)
+    def _templated(self, value):
         if isinstance(value, str) and self.templar.is_template(value):
             return self.templar.template(value)
         return value
@@ -175,6 +184,15 @@ class _Options:
         self.composed, self.keyed = read("groups"), read("keyed_groups")
         self.constructs = bool(self.compose or self.composed or self.keyed)
         self.groups = {}
+
+
+def find_beside(inventory_file, path):
+    """Return the absolute path of a file beside the inventory, unless only the current directory has it."""
+    path = os.path.expanduser(os.path.expandvars(path))
+    beside = os.path.join(os.path.dirname(os.path.abspath(inventory_file)), path)
+    if not os.path.exists(beside) and os.path.exists(path):
+        return os.path.abspath(path)
+    return beside
 
 
 def connection(row, method):

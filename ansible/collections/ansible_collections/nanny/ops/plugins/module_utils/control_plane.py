@@ -9,6 +9,7 @@ and tokens are sent unencrypted only on loopback.
 from __future__ import annotations
 
 import json
+import os
 import random
 import re
 import ssl
@@ -223,10 +224,13 @@ def control_plane(options):
         raise ControlPlaneError("A token is required: set 'token' or NANNY_OPS_TOKEN.")
     if options["request_timeout"] < 1 or options["request_tries"] < 1:
         raise ControlPlaneError("'request_timeout' and 'request_tries' must be at least 1.")
+    ca_file = options["ca_file"]
+    if ca_file and str(options["url"]).startswith("https:") and not os.path.exists(ca_file):
+        raise ControlPlaneError("There is no file %s: correct 'ca_file' or NANNY_OPS_CA_FILE." % ca_file)
     return ControlPlane(
         options["url"],
         options["token"],
-        ca_file=options["ca_file"],
+        ca_file=ca_file,
         validate_certs=options["validate_certs"],
         timeout=options["request_timeout"],
         tries=options["request_tries"],
