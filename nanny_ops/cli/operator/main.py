@@ -36,7 +36,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "event": ("nanny_ops.cli.operator.fleet.event", "Changes in the fleet."),
         "notification": (
             "nanny_ops.cli.operator.notifications.notification",
-            "Send the report and failures by mail, push, chat or webhook.",
+            "Send the report and failures by mail, push, chat or webhook; call a heartbeat.",
         ),
     },
     "Patching": {

@@ -57,7 +57,7 @@ def test_play_results_are_reported_to_the_control_plane(ansible: Ansible, admin:
     assert report["recap"]["localhost"]["seconds"] > 0
     told = admin.get("/api/proxmox/events", params={"kind": "play.ended"}).json()["items"]
     assert [one["id"] for one in told[:2]] == [report["id"], drift["id"]]
-    shown = nanny_ops(ansible, "play", "list", "--drift")
+    shown = nanny_ops(ansible, "play", "list", "--drift", "--wide")
     assert drift["id"] in shown
     assert report["id"] not in shown
     assert "Never mind." in nanny_ops(ansible, "play", "show", report["id"])

@@ -110,7 +110,7 @@ def test_followed_order_prints_its_output_and_package_table(call: Call, enrol: E
     assert call(patch.app, "log", placed[0]["id"], "--stderr").stdout == ""
     for noise in ("script_url", "lxc_id", "delivered_at", "stdout_truncated"):
         assert noise not in result.stdout
-    listed = call(patch.app, "list", "--agent", machine.id).stdout.splitlines()
+    listed = call(patch.app, "list", "--agent", machine.id, "--wide").stdout.splitlines()
     assert listed[1].split()[:2] == [placed[0]["id"], "dry-run"]
     assert "  100 " in listed[1]
     shown = json.loads(call(patch.app, "show", placed[0]["id"], "--json").stdout)

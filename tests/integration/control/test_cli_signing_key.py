@@ -22,7 +22,7 @@ def test_signing_keys_are_listed_with_their_origin(server: Server, admin: httpx.
     name, public = made.stdout.split()
     for given in (public, str(tmp_path / "key.pub")):
         assert call(server, admin, signing_key.app, "add", given, "--name", "a safe").stdout.strip() == name
-    listed = call(server, admin, signing_key.app, "list").stdout
+    listed = call(server, admin, signing_key.app, "list", "--wide").stdout
     assert [line.split()[1] for line in listed.splitlines() if name in line] == ["offline"]
     assert "control-plane" in listed
     assert "retired" in call(server, admin, signing_key.app, "retire", name).stdout

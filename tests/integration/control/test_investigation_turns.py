@@ -181,7 +181,7 @@ def test_from_question_to_reboot_on_the_command_line(
         assert run("investigation", "approve", key, "1", "--yes", "--watch").endswith(": ok.\n")
     assert "ordered as reboot-" in run("investigation", "show", key)
     assert "/dev/sda1" in run("investigation", "log", key)
-    assert "/srv/data" in run("investigation", "list", "--agent", agent.id, "--status", "completed")
+    assert "/srv/data" in run("investigation", "list", "--agent", agent.id, "--status", "completed", "--wide")
 
 
 def test_an_alert_starts_one_investigation(operator: httpx.Client, enrol: Callable[..., Agent]) -> None:

@@ -9,7 +9,6 @@ from typing import Annotated, Any
 import msgspec
 import typer
 
-from nanny_ops.cli.operator.patching.patch_choice import split_values
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
@@ -86,6 +85,8 @@ def for_patch(guests: Sequence[dict[str, Any] | None], *, ignores: bool, may_ask
 
 def _ids(client: Client, names: Sequence[str]) -> list[str]:
     """Find all guests before one is changed. Raises NotFound, Conflict."""
+    from nanny_ops.cli.operator.patching.patch_choice import split_values  # 'guest list' loads no records of patches
+
     known = client.inventory("guests", ALL)
     return list(dict.fromkeys(pick(known, name, GUEST_NAMES, "guest")["id"] for name in split_values(names) or names))
 

@@ -171,13 +171,16 @@ class NounCommand(TyperCommand):
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Parse the command line; a mistake gets a hint, and no option loses a value."""
-        if not ctx.resilient_parsing:
-            args = self._with_habits(ctx, args)
-            line = typed_line.read(self.get_params(ctx), args)
-            if refusal := option_hint.refusal(ctx, line):
-                ctx.fail(refusal)
-            ctx.meta[ARGUMENTS] = line.arguments
+        if ctx.resilient_parsing:
+            return super().parse_args(ctx, args)
+        args = self._with_habits(ctx, args)
+        line = typed_line.read(self.get_params(ctx), args)
+        if refusal := option_hint.option_refusal(ctx, line):
+            ctx.fail(refusal)
         repetition.check_options(self, ctx, args)
+        if refusal := option_hint.argument_refusal(ctx, line):
+            ctx.fail(refusal)
+        ctx.meta[ARGUMENTS] = line.arguments
         return super().parse_args(ctx, args)
 
     def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:

@@ -66,7 +66,7 @@ def test_an_open_bind_is_refused(failure: Failure) -> None:
 def test_a_typo_in_a_noun_gets_a_suggestion() -> None:
     done = call("gest", "list")
     assert done.returncode == 2
-    assert "Did you mean 'guest'?" in done.stderr
+    assert "Did you mean 'nanny-ops guest list'?" in done.stderr
 
 
 def test_a_folder_that_cannot_be_made_is_one_line(failure: Failure) -> None:

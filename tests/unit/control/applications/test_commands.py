@@ -79,7 +79,7 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fl
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
-    assert re.search(rf"110 shop +shop +web +{APP} +pending", outputs[2])
+    assert re.search(rf"110 shop +shop +{APP.rpartition('/')[2]} +pending", outputs[2])
     assert f"New images: {APP}" in outputs[3]
     assert site.runs == {"shop": TWO}
     (added,) = fleet.get("/api/schedules").json()["items"]
@@ -105,15 +105,12 @@ def test_an_order_that_updates_no_images_does_not_say_that_there_is_nothing_to_u
     assert said.endswith("no package has an update. 'nanny-ops image list' shows which images have updates.")
 
 
-def test_a_window_without_room_for_the_reasons_says_that_images_are_left(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_list_says_why_a_patch_leaves_an_image(site: Site) -> None:
     site.service = {"opt_out": "label"}
     check(site)
-    assert "A patch leaves" not in run("nanny-ops image list")
-    monkeypatch.setattr(image, "is_window", lambda: True)
-    assert "A patch leaves 1 of these images; '--wide'" in words("nanny-ops image list")
-    assert "A patch leaves" not in run("nanny-ops image list --wide")
+    (row,) = json.loads(run("nanny-ops image list --json"))
+    assert row["why"]
+    assert row["why"] in words("nanny-ops image list")
 
 
 def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: Site) -> None:
@@ -150,7 +147,7 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     notes, console = "https://github.com/shop/app/releases", sign_in_as(fleet, "operator")
     site.service, site.update = {"version": "1.0"}, {"old_version": "1.0", "version": "1.1", "notes_url": notes}
     check(site)
-    assert re.search(rf"pending +1.0 -> 1.1 .* {notes}", run("nanny-ops image list"))
+    assert re.search(rf"pending +1.0 -> 1.1 .* {notes}", run("nanny-ops image list --wide"))
     page = console.get(GUEST).text
     assert "1.0 -&gt; 1.1" in page
     assert f'href="{notes}"' in page

@@ -45,19 +45,32 @@ MISPLACED = {
 }
 
 
-def refusal(ctx: Any, line: TypedLine) -> str:
-    """Return what is wrong with a line for the command of a context, with a hint; empty if the parser may take it."""
-    params = ctx.command.get_params(ctx)
-    options = options_of(params)
+def option_refusal(ctx: Any, line: TypedLine) -> str:
+    """Return the refusal of an option that is unknown or lacks its value, with a hint; else empty."""
+    options = options_of(ctx.command.get_params(ctx))
     if line.unknown:
         return f"No such option: {shown(line.unknown)}. {_for_option(ctx, line.unknown, options)}"
+    # A value may look like an option; only a word too many shows that the value was forgotten.
+    if name := line.without_value or (line.before_option if _extra(ctx, line) else ""):
+        return f"The option {name} needs a value. {options[name].help or ''}".rstrip()
+    return ""
+
+
+def _extra(ctx: Any, line: TypedLine) -> list[str]:
+    arguments = arguments_of(ctx.command.params)
+    if any(argument.nargs < 0 for argument in arguments):
+        return []
+    return line.arguments[len(arguments) :]
+
+
+def argument_refusal(ctx: Any, line: TypedLine) -> str:
+    """Return the refusal of a word too many, or of a line without what is required, with a hint; else empty."""
     if any(name.startswith("--help") or name.endswith("-completion") for name in line.options):
         return ""
+    params = ctx.command.get_params(ctx)
+    options = options_of(params)
     arguments = arguments_of(params)
-    takes_any_number = any(argument.nargs < 0 for argument in arguments)
-    extra = [] if takes_any_number else line.arguments[len(arguments) :]
-    if name := line.without_value or (line.before_option if extra else ""):
-        return f"The option {name} needs a value. {options[name].help or ''}".rstrip()
+    extra = _extra(ctx, line)
     typed = [options[name] for name in line.options]
     missing = [param for param in params if param.required and param.param_type_name == "option" and param not in typed]
     if extra:

@@ -11,7 +11,8 @@ import pytest
 
 from nanny_ops.cli.node import main as node
 from nanny_ops.cli.node.join import access, allow, allowance, cluster, features, installation, policy_file, step
-from nanny_ops.errors import MachineError
+from nanny_ops.cli.node.main import build_parser
+from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Caller
@@ -249,3 +250,8 @@ def test_a_folder_is_allowed_listed_and_withdrawn(run: Run, file: Path) -> None:
     assert run("allow", "/opt/../etc", "--yes")[0] == 2
     assert run("withdraw", "/var/www", "--yes")[0] == 0
     assert policy.load(str(file)).folders == {"/opt/App"}
+
+
+def test_allowing_node_maintenance_as_a_feature_names_the_join_command() -> None:
+    with pytest.raises(SettingsError, match="nanny-agent join --allow node --cluster"):
+        build_parser().parse_args(["allow", "drain"])

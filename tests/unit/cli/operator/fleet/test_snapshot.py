@@ -26,10 +26,10 @@ ORDER = Prune(
 
 def test_summary_shows_whether_the_snapshot_is_known_to_exist() -> None:
     told = summary(ROW)
-    assert (told["is there"], told["snapshot"]) == ("nobody knows", "nanny-1")
+    assert (told["exists"], told["snapshot"]) == ("unknown", "nanny-1")
     assert told["rollback possible"]
     sure = summary(replace(ROW, there=False, checked_at="2026-01-31T02:00:00Z"))
-    assert sure["is there"].startswith("no, as of ")
+    assert sure["exists"].startswith("no, as of ")
 
 
 def test_prune_output_lists_removals_and_spared_snapshots(capsys: pytest.CaptureFixture[str]) -> None:

@@ -104,7 +104,7 @@ def test_empty_list_suggests_which_filters_to_drop() -> None:
     ("noun", "option"),
     [
         ("patch", "--dry-run"),
-        ("reboot", "--yes"),
+        ("reboot", "--yes,"),
         ("updates", "--security"),
         ("image", "--guest"),
         ("release-upgrade", "--state"),

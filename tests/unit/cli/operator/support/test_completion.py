@@ -86,7 +86,7 @@ def ask_program(line: str, url: str, program: Sequence[str | Path] = (PROGRAM,))
     ("line", "found"),
     [
         ("nanny-ops gue", ["guest"]),
-        ("nanny-ops guest ", ["list", "show"]),
+        ("nanny-ops guest ", ["list", "show", "exclude", "include"]),
         ("nanny-ops guest list --no", ["--node"]),
         ("nanny-ops guest list --node ", ["pve1", "pve2"]),
         ("nanny-ops guest list --node=pve", ["pve1", "pve2"]),
