@@ -18,7 +18,6 @@ from nanny_ops.cli.terminal.table import AsJson, print_lines, show
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, SettingsError
 from nanny_ops.protocol.exclusion import Exclusion, GuestExclusion
-from nanny_ops.protocol.logic import exclusion_words
 from nanny_ops.protocol.text.clock import now, stamp
 
 Guests = Annotated[list[str], typer.Argument(metavar="GUEST", help="Names or numbers of guests.")]
@@ -92,6 +91,8 @@ def _ids(client: Client, names: Sequence[str]) -> list[str]:
 
 
 def _show(changed: Sequence[GuestExclusion], *, as_json: bool) -> None:
+    from nanny_ops.protocol.logic import exclusion_words  # it loads the records of patches too
+
     if as_json:
         show([asdict(guest) for guest in changed], {}, as_json=True)
     else:
