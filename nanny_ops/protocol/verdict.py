@@ -378,8 +378,14 @@ class TargetVerdict:
         first, broken = self.reasons[0], self.breakage.lines() if self.breakage else []
         lines = [first.entry.sentence if broken and first.code in _TOLD_BY_BREAKAGE else first.describe(), *broken]
         if self.discarded_seconds is not None:
-            lines.append(f"The rollback discarded what it wrote in {in_words(self.discarded_seconds)}.")
+            lines.append(self.lost_data())
         return lines
+
+    def lost_data(self) -> str:
+        """Return the sentence about the data that a rollback has discarded; empty if that time is unknown."""
+        if self.discarded_seconds is None:
+            return ""
+        return f"Data written in the {in_words(self.discarded_seconds)} between the snapshot and the rollback is lost."
 
     def lines(self) -> list[str]:
         """Return the headlines, then each further reason."""

@@ -11,7 +11,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol import updater
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.text.duration import in_words
 from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict
 
 #: The newest orders of a target among which a later patch is looked for.
@@ -81,8 +80,7 @@ def _state(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> Fact:
     elif verdict.level not in DOWN:
         lines.append("It runs as before, without the updates of this patch.")
     if verdict.discarded_seconds is not None:
-        span = in_words(verdict.discarded_seconds)
-        lines.append(f"Data written in the {span} between the snapshot and the rollback is lost.")
+        lines.append(verdict.lost_data())
     return Fact(label, lines)
 
 

@@ -98,8 +98,8 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     *broken, proof = entry.lines
     assert (broken, entry.headlines) == (["Its first patch of this run was rolled back.", "app.service has failed."], 3)
     assert proof == (
-        "The rollback discarded what it wrote in 95 seconds. The cause is shop 2, proven on a clone. It is held back "
-        "until there is a newer version, and the 20 other updates are installed."
+        "Data written in the 95 seconds between the snapshot and the rollback is lost. The cause is shop 2, proven on "
+        "a clone. It is held back until there is a newer version, and the 20 other updates are installed."
     )
     events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
     ended = [row[0]["record"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
@@ -358,4 +358,4 @@ def test_a_failure_after_the_reboot_is_searched_too(database: Database, now: dat
     fleet.run()
     target = fleet.targets(rollout)["shop"]
     assert (target.state, fleet.pending(), fleet.begun("rollback")) == ("succeeded", {"shop": ["shop"]}, ["shop"])
-    assert "was rolled back. The rollback discarded" in target.verdict.lines()[0]
+    assert "was rolled back. Data written in the" in target.verdict.lines()[0]

@@ -108,7 +108,7 @@ def test_a_rollback_after_the_reboot_says_what_broke_and_what_it_discarded() -> 
     assert judge(facts).headlines() == [
         "It was rolled back.",
         "shop.service has failed.",
-        "The rollback discarded what it wrote in 7 minutes.",
+        "Data written in the 7 minutes between the snapshot and the rollback is lost.",
     ]
 
 
