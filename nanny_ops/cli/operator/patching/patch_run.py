@@ -89,7 +89,7 @@ class RawOptions:
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
     exclude: Annotated[Words, typer.Option(help=EXCLUDE_HELP)] = None
     include_held: Annotated[
-        Words, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=SAFETY_PANEL)
+        Words, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=METHOD_PANEL)
     ] = None
     only: Annotated[
         Words, typer.Option(help="Only these packages; repeatable or comma-separated.", rich_help_panel=METHOD_PANEL)

@@ -2,6 +2,7 @@
 
 import copy
 import re
+import textwrap
 from collections.abc import Callable, Iterable
 from functools import cache
 from typing import Any
@@ -13,7 +14,6 @@ from nanny_ops.cli.operator.support import repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
-from nanny_ops.cli.terminal import layout
 from nanny_ops.cli.terminal.table import VIEW, View
 from nanny_ops.errors import NotFound
 
@@ -319,7 +319,7 @@ def _write_names(groups: dict[str, list[Any]], formatter: Any) -> None:
     formatter.write_paragraph()
     for title, options in groups.items():
         names = " ".join([f"{title}:", *(option.opts[0] for option in options)])
-        formatter.write("\n  ".join(layout.fold(names, formatter.width - 2)) + "\n")
+        formatter.write(textwrap.fill(names, formatter.width, subsequent_indent="  ", break_on_hyphens=False) + "\n")
 
 
 def entry(param: Any, ctx: Any) -> tuple[str, str]:
