@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.activity import failures
+from nanny_ops.control.activity import failures as standing_failures
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import KINDS
 from nanny_ops.control.notifications import event_text
@@ -48,7 +48,7 @@ def play(mail: Site, night: ScheduledFleet, request: dict[str, Any]) -> list[dic
 
 def problems(night: ScheduledFleet) -> list[tuple[str, str | None]]:
     wanted = activity_store.Filter(teams=[TEAM], kinds=KINDS)
-    orders, total = night.database.read_now(lambda tx: failures.standing(tx, wanted, EPOCH, 5))
+    orders, total = night.database.read_now(lambda tx: standing_failures.standing(tx, wanted, EPOCH, 5))
     assert total == len(orders)
     return [(order.kind, order.outcome) for order in orders]
 
