@@ -14,6 +14,8 @@ COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 EXEMPT = re.compile(r"--apply/|--apply / |node patch|--dry-run|--careful.*--apply|--apply` without `--careful")
 #: These are about nodes only.
 MAINTENANCE = re.compile(r"maintenance|reference/commands")
+#: These only read what was typed, and answer a '--yes' beside the option.
+PARSERS = ("nanny_ops/cli/operator/support/command_group.py", "nanny_ops/cli/operator/support/hints/option_hint.py")
 
 
 def unsafe_lines(text: str) -> list[str]:
@@ -34,6 +36,7 @@ def test_no_page_or_hint_advises_apply_without_careful() -> None:
     suffixes = {".md", ".py", ".html", ".toml", ".yml"}
     files = [ROOT / "README.md", *(path for folder in folders for path in folder.rglob("*") if path.suffix in suffixes)]
     names = [name for path in files if not MAINTENANCE.search(name := str(path.relative_to(ROOT)))]
+    names = [name for name in names if name not in PARSERS]
     assert {name: lines for name in names if (lines := unsafe_lines((ROOT / name).read_text()))} == {}
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from sqlalchemy import ColumnElement, func, select
+from sqlalchemy import ColumnElement, and_, func, select
 
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
@@ -118,7 +118,7 @@ def _is_no_failure() -> ColumnElement[bool]:
     is_dry_run &= operations.c.request["mode"].as_string().is_not_distinct_from("dry-run")
     is_put_off = (operations.c.created_by == "prune") & operations.c.result[PUT_OFF].as_boolean().is_not(None)
     needs_nobody = dry_work.correlate(operations).exists() | is_dry_run | is_put_off
-    return operations.c.status.in_(STATUSES["failed"]) & needs_nobody
+    return and_(operations.c.status.in_(STATUSES["failed"]), needs_nobody)
 
 
 def _has_later_attempt() -> ColumnElement[bool]:

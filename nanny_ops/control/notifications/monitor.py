@@ -56,7 +56,7 @@ def is_monitor(url: str) -> bool:
     """Return whether a webhook's URL is surely that of a monitor, which counts each message as a success."""
     parsed = httpx.URL(url)
     if _is_kuma(parsed):
-        return parsed.params.get("status", "up") == "up"
+        return str(parsed.params.get("status", "up")) == "up"
     found = _CHECK.fullmatch(parsed.path)
     if found is None or found["signal"]:
         return False

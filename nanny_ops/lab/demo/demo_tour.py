@@ -34,7 +34,7 @@ def suggestions(lab: Lab) -> str:
     }
     if lab.real_vmids():
         commands |= {
-            "patch db1 --rehearse --yes": "the bad version breaks a clone, and db1 is left alone",
+            "patch db1 --rehearse --include-held demo-shop --yes": "the bad version breaks only a clone",
             "release-upgrade list": "the obstacles to a made-up Debian 13",
             f"investigate {WEB} --watch": "finds the file system that the demo has filled",
         }

@@ -58,7 +58,7 @@ def show_ending(ending: Ending) -> None:
         details += _left(order.report, ending.verdict)
     if order is not None and ending.outcome != Outcome.ROLLED_BACK:
         details += _cautions(order, details)
-        details += _applications_left(order.report)
+        details += _applications_left(order.report or PatchReport())
     print_lines([f"{ending.label}: {_headline(ending)}."])
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":

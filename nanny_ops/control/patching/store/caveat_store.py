@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection
 from datetime import datetime
 
-from sqlalchemy import ColumnElement, select
+from sqlalchemy import ColumnElement, and_, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations, patch_reports
@@ -55,7 +55,7 @@ def _is_still_not_updated() -> ColumnElement[bool]:
         later.c.status == "completed",
         later.c.request["mode"].as_string() == "apply",
     )
-    return NOT_UPDATED.is_not(None) & ~again.correlate(operations).exists()
+    return and_(NOT_UPDATED.is_not(None), ~again.correlate(operations).exists())
 
 
 def doubtful(tx: Tx, teams: Collection[str], since: datetime, limit: int) -> list[StoredOrder]:
