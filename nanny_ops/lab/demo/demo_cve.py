@@ -18,9 +18,13 @@ setsid demo-server infinity </dev/null >/dev/null 2>&1 &
 echo $! >/run/demo-server.pid
 """
 #: The lab's packages hold only text, so the program becomes a copy of sleep. An update does not restart it.
-POSTINST = (
-    "#!/bin/sh\nset -e\ncat /bin/sleep >/usr/bin/demo-server\nchmod 755 /usr/bin/demo-server /etc/init.d/demo-server\n"
-)
+#: It keeps an old date, or the next update would take it for a change of the guest's owner.
+POSTINST = """#!/bin/sh
+set -e
+cat /bin/sleep >/usr/bin/demo-server
+touch --reference=/bin/sleep /usr/bin/demo-server
+chmod 755 /usr/bin/demo-server /etc/init.d/demo-server
+"""
 FILES = {"usr/bin/demo-server": "", "etc/init.d/demo-server": INIT_SCRIPT}
 EXPOSED = Deb("demo-server", "1.0-1", FILES, scripts={"postinst": POSTINST})
 FIXED = replace(EXPOSED, version="1.0-1+deb12u1", security=True)

@@ -112,6 +112,11 @@ def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
     return _remainder(patch, own, len(set(ranking.versions) - set(own.search.held)))
 
 
+def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
+    """Return whether a failed patch no longer tells how its target is, since a later one has followed."""
+    return failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch))).order_id != patch.id
+
+
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work that holds its suspects back by itself in later runs."""
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
@@ -165,7 +170,8 @@ def _of_schedule(own: FailureHistory, others: int) -> str:
     if all(is_application(name) for name, _ in own.search.held):
         # Where no newer release can be learnt, nothing but the admin ends the hold.
         held = held_versions.describe(own.search.held)
-        return f"Next: the schedule holds back {held} until a newer version is known, or until you release it."
+        rest = f", and installs the {counted(others, 'package')}" if others else ""
+        return f"Next: the next run holds back {held} until a newer release is known{rest}."
     rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
     return f"Next: the next run holds back {held_versions.describe(own.search.held)}{rest}."
 

@@ -23,10 +23,11 @@ _MODULE = re.compile(
     r"|\b(?:lib)?([A-Za-z][\w+-]*?)[\d.-]*\.so\b|locate ([\w/]+)\.pm|\b([A-Z]\w+\\[A-Z]\w+)\\"
 )
 _OF_MODULE = re.compile(r"(?:(?:python3?|py3|php[\d.]*|node|ruby|perl)-|lib)(.+?)(?:-perl|[\d.-]*(?:t64)?)")
-#: Packages of data that programs read without depending on them, and how an error about that data is recognised.
-_DATA = {
+#: Packages whose errors have none of their paths, and how such an error is recognised.
+_BY_WORDS = {
     "tzdata": re.compile(r"time ?zone|zoneinfo", re.IGNORECASE),
     "ca-certificates": re.compile(r"certificate.verify.failed|local issuer cert|unknown authority", re.IGNORECASE),
+    "libsqlite3-0": re.compile(r"sqlite3\.\w+Error|SQLITE_[A-Z]+|SQLite3::\w+Exception"),
 }
 #: For each runtime: how an error says that something was built for another version of it, and the runtime's packages.
 _INTERPRETERS = {
@@ -83,7 +84,7 @@ def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence |
     line = clue.line if clue else ""
     modules = {_folded("".join(match)) for match in _MODULE.findall(line)}
     missed = [name for name in changed if (of := _OF_MODULE.fullmatch(name)) and _folded(of[1]) in modules]
-    missed += [name for name, sign in _DATA.items() if name in changed and sign.search(line)]
+    missed += [name for name, sign in _BY_WORDS.items() if name in changed and sign.search(line)]
     # Such an error often has several lines, of which the decisive one is only the first.
     text = clue.text if clue else ""
     outgrown = [names for sign, names in _INTERPRETERS.items() if sign.search(text)]

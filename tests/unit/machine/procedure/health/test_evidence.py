@@ -17,7 +17,7 @@ from tests.unit.machine.procedure.stage import Play
 
 UPSTREAM = "[error] 7#7: connect() failed (111: Connection refused) while connecting to upstream"
 CHANGED = dict.fromkeys(("libc6:amd64", "libfoo2t64", "nginx", "python3-yaml", "python3-six", "shop", "shop-docs"), "2")
-CHANGED |= dict.fromkeys(("php-psr-log", "tzdata", "ca-certificates"), "2")
+CHANGED |= dict.fromkeys(("php-psr-log", "tzdata", "ca-certificates", "libsqlite3-0"), "2")
 
 
 def said(unit: str, line: str) -> Said:
@@ -58,6 +58,7 @@ def test_suspects_are_changed_packages_with_the_strongest_reason_first() -> None
         (r"PHP Fatal error: Shop::log() must be compatible with Psr\Log\LoggerInterface::log()", "php-psr-log"),
         ("ZoneInfoNotFoundError: 'No time zone found with key US/Eastern'", "tzdata"),
         ("ssl.SSLError: [SSL: CERTIFICATE_VERIFY_FAILED]", "ca-certificates"),
+        ("sqlite3.OperationalError: no such column: name", "libsqlite3-0"),
     ],
 )
 def test_a_missing_module_or_library_names_its_package(line: str, package: str) -> None:
