@@ -29,7 +29,7 @@ class RolloutCalls(Calls):
         return self._record(wire.Rollout, self._json(answer))
 
     def rollouts(self, limit: int, **filters: str) -> list[wire.Rollout]:
-        """List rollouts, newest first; filters are state, name and schedule_id."""
+        """List rollouts, newest first; filters are state, name, schedule_id and by_hand."""
         return [self._record(wire.Rollout, row) for row in self._every("/api/rollouts", filters, limit)]
 
     def rollout(self, rollout_id: str) -> wire.Rollout:

@@ -1,7 +1,11 @@
-"""What a browser would send for a form of the console that nobody has touched."""
+"""What a browser would send for a form of the console as it is shown."""
 
+import html
+import re
 from html.parser import HTMLParser
 from typing import Any
+
+from fastapi.testclient import TestClient
 
 
 class _Form(HTMLParser):
@@ -35,3 +39,19 @@ def fields_of(page: str, action: str) -> dict[str, Any]:
     form.feed(page)
     assert form.fields, f"no form for {action}"
     return form.fields
+
+
+def press(console: TestClient, page: str, label: str, /, **entered: Any) -> Any:
+    """Press the only button of a page with this label, after entering values into fields that its form has."""
+    button = re.compile(rf"<button([^>]*)>{re.escape(label)}</button>")
+    (markup,) = filter(button.search, re.findall(r"(?s)<form method=\"post\".*?</form>", page))
+    form = _Form(re.search(r'action="([^"]+)"', markup)[1])
+    form.feed(markup)
+    sent = re.findall(r'type="hidden" name="([^"]+)" value="([^"]*)"', markup)
+    sent += re.findall(r'name="([^"]+)" value="([^"]*)"', button.search(markup)[1])
+    assert entered.keys() <= form.fields.keys(), list(form.fields)
+    answer = console.post(
+        form.action, data={name: html.unescape(value) for name, value in sent} | form.fields | entered
+    )
+    assert answer.status_code == 200, answer.text
+    return answer

@@ -210,7 +210,7 @@ def _add_metadata(view: FleetView, item: Target, found: dict[Target, str | None]
 
 
 def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details:
-    cover = schedule_cover.of_team(view.tx, team_id, view.now)
+    cover = schedule_cover.of_team(view.tx, team_id)
 
     def detail(guest: Target) -> str | None:
         system = (guest.body.get("guest_agent") or {}).get("os_id")

@@ -146,11 +146,6 @@ def selection(select: Select, kind: str = "") -> str:
     return " ".join([kind.capitalize(), *conditions]) if conditions else f"All {kind}"
 
 
-def exclusion(select: Select) -> str:
-    """Describe what matches any field; empty if nothing is excluded."""
-    return "; ".join([*(_KINDS[name] for name in select.kinds), *(f"those {part}" for part in _conditions(select))])
-
-
 def _conditions(select: Select) -> list[str]:
     given = [(label, getattr(select, name)) for name, label in _FIELDS.items()]
     given.append(("with VMID", [*map(str, select.vmids), *select.ranges]))

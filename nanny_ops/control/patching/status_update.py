@@ -44,7 +44,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
     before = _before(tx, order)
     succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
-    problem = "" if succeeded else f"{order.outcome}: {_cause(order)}"[:1000]
+    problem = "" if succeeded else _problem(order)[:1000]
     left = package.describe_left(tx, order.agent_id, order.target, report)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     body.pop(CHECK_DUE, None)
@@ -166,10 +166,14 @@ def after_restart(tx: Tx, order: StoredOrder, unit: str, now: datetime) -> None:
     patch_status_store.put(tx, replace(kept, body=body))
 
 
-def _cause(order: StoredOrder) -> str:
-    """Return why a patch failed; the reason of a rollback also lists each of its steps."""
-    breakage = patch_verdict.of(order).breakage if order.outcome == Outcome.ROLLED_BACK else None
-    return breakage.what if breakage else order.reason
+def _problem(order: StoredOrder) -> str:
+    """Return how a patch or a check has failed, and why; the reason of a rollback also lists each of its steps."""
+    if order.outcome == Outcome.ROLLED_BACK:
+        breakage = patch_verdict.of(order).breakage
+        return f"Its last patch was rolled back: {breakage.what if breakage else order.reason}"
+    noun = "patch" if order.spec.mode == "apply" else "check"
+    outcome = str(order.outcome).replace("_", " ")
+    return f"Its last {noun} did not succeed ({outcome}). {order.reason}".strip()
 
 
 def _before(tx: Tx, order: StoredOrder) -> Upkeep:

@@ -17,6 +17,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
@@ -56,6 +57,10 @@ class Entry:
     is_behind: bool
     #: Why it was left out as intended, such as ``excluded`` or a ``KeptBy``; empty if it was not.
     left_out: str
+    #: Whether the admin does not want it patched today, whatever this run did.
+    is_excluded: bool
+    #: Whether the item of its failure says what the next run does; that ends with a later patch, as one by hand.
+    says_next_step: bool
 
     @property
     def needs_attention(self) -> bool:
@@ -76,6 +81,7 @@ def of_targets(
     """Return the entry of each target."""
     proposed = {hold.order_id for hold in hold_list.proposals(tx, [subject.team_id], now) if not held.items()}
     behind, intended = arrears.behind(tx, subject, targets), results.intended(tx, subject)
+    excluded = schedule_cover.excluded(tx, subject.team_id, now)
     entries = []
     for judged in targets:
         key = judged.target, judged.name
@@ -88,6 +94,7 @@ def of_targets(
         else:
             troubles = list(_warnings(tx, target, chosen, holds.days))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
+        is_excluded = row is not None and row.guest_id in excluded
         entries.append(
             Entry(
                 target=target,
@@ -95,12 +102,24 @@ def of_targets(
                 held_back=held.of_targets.get(key),
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
-                has_open_fixes=is_done and row is not None and open_fixes(row, chosen) > 0,
+                has_open_fixes=is_done and not is_excluded and row is not None and open_fixes(row, chosen) > 0,
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
+                is_excluded=is_excluded,
+                says_next_step=_says_next_step(tx, target),
             )
         )
     return entries
+
+
+def _says_next_step(tx: Tx, target: ReportTarget) -> bool:
+    verdict = verdict_of(target)
+    if verdict.reason(*SEARCHED):
+        return True
+    if verdict.breakage is None:
+        return False
+    patch = order_store.find(tx, target.order_id)
+    return patch is None or patch.kind != "patch" or not next_steps.is_superseded(tx, patch)
 
 
 def _left_out(target: ReportTarget, by_plan: str, row: UpkeepRow | None) -> str:
@@ -136,6 +155,8 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
             if next_steps.goes_on(tx, patch):  # there is nothing to do
                 lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
                 advice, undone = f"It runs as before{lacks}.", []
+                if next_steps.is_superseded(tx, patch):
+                    advice = "The rollback restored it."
     if item.order_id in proposed:
         advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"

@@ -16,7 +16,7 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.verdict import LEVELS, SEARCHED
+from nanny_ops.protocol.verdict import LEVELS
 
 #: Packages and findings that a line names, and reasons for one result that get lines of their own.
 NAMED = 3
@@ -105,7 +105,7 @@ def left_alone(entries: Sequence[Entry]) -> Iterator[ReportItem]:
 
 def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
     """Yield one line for all that the admin has held back; a guest that is left alone has its own."""
-    entries = [entry for entry in entries if entry.left_out not in kept_by.REMARKS]
+    entries = [entry for entry in entries if entry.left_out not in kept_by.REMARKS and not entry.is_excluded]
     security = sorted({name for entry in entries for name in entry.chosen.security})
     others = sorted({name for entry in entries for name in entry.chosen.others} - set(security))
     if security or others:
@@ -128,8 +128,7 @@ def _trouble(entry: Entry) -> ReportItem:
     """Return all that is to be said of a target that needs attention."""
     target, parts = entry.target, list(entry.troubles)
     verdict = verdict_of(target)
-    says_next_step = verdict.breakage or verdict.reason(*SEARCHED)
-    if entry.held_back and (entry.held_back.advice or not says_next_step):
+    if entry.held_back and (entry.held_back.advice or not entry.says_next_step):
         parts.append(entry.held_back)
     if entry.has_open_fixes:
         status, advice = _PENDING["security updates"], "See why, and install them."

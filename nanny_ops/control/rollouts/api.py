@@ -1,7 +1,7 @@
 """Rollouts: plan, start, approve, control, list and show them."""
 
 from dataclasses import dataclass, replace
-from typing import Annotated, Any, ClassVar
+from typing import Annotated, Any, ClassVar, Literal
 
 from fastapi import Body, Header, Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
@@ -103,9 +103,12 @@ async def list_rollouts(
     state: RolloutState | None = None,
     name: Annotated[str, Query(max_length=128)] = "",
     schedule_id: Annotated[str, Query(max_length=64)] = "",
+    by_hand: Annotated[
+        Literal["include", "omit"], Query(description="Whether to list those that only carry a patch by hand.")
+    ] = "include",
 ) -> Listed[Rollout]:
     """List rollouts, newest first."""
-    filters = {"id": id_prefix, "state": state or "", "name": name, "schedule_id": schedule_id}
+    filters = {"id": id_prefix, "state": state or "", "name": name, "schedule_id": schedule_id, "by_hand": by_hand}
     return paging.of(
         *await control.database.read(lambda tx: rollout_view.page(tx, person, paging.limit, paging.offset, **filters))
     )

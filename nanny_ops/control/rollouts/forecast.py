@@ -151,10 +151,10 @@ class Planner:
             return partner
         if own.search.blamed or own.search.pool:
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
-        if known.lacks_repository:  # its trouble is whole sentences
+        if known.lacks_repository:
             return known.trouble
         if known.trouble:
-            return f"Its last check or patch ended with {known.trouble[:MAX_TROUBLE].rstrip('. ')}."
+            return f"{known.trouble[:MAX_TROUBLE].rstrip('. ')}."
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):
             return f"Its health check does not work. {known.unreadable}"
         if next_boot := known.body.get(NEXT_BOOT):

@@ -24,8 +24,8 @@ NOTICES: dict[RolloutAction, str] = {
 @router.get("/rollouts")
 @directory.page("Rollouts", "schedules#rings-and-approval", also="rings")
 async def show_rollouts(visit: AsVisit, paging: Paging, state: RolloutState | Literal[""] = "") -> Response:
-    """List rollouts."""
-    listed = await rollout_api.list_rollouts(visit.person, visit.control, paging, state=state or None)
+    """List rollouts; a patch by hand is among the orders."""
+    listed = await rollout_api.list_rollouts(visit.person, visit.control, paging, state=state or None, by_hand="omit")
     return visit.render("rollout_list.html", listed=listed, state=state)
 
 

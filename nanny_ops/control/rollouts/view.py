@@ -48,7 +48,7 @@ def get(tx: Tx, person: Person, rollout_id: str) -> Rollout:
 
 
 def page(tx: Tx, person: Person, limit: int, offset: int, **filters: str) -> tuple[list[Rollout], int]:
-    """Return a page, newest first, and the total; filters are id, name, state and schedule_id."""
+    """Return a page, newest first, and the total; filters are id, name, state, schedule_id and by_hand."""
     found, total = rollout_store.page(tx, person.teams, limit, offset, **filters)
     known = order_store.get_many(tx, [progress.operation_id for progress in found])
     return [to_response(tx, known[item.operation_id], item) for item in found if item.operation_id in known], total

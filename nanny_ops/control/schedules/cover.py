@@ -6,10 +6,10 @@ from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store.proxmox_store import Guest
-from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.patch_batch import Select
@@ -17,20 +17,20 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 
 
 class Cover(NamedTuple):
-    """Targets by scope and key; ``paused`` has the name of a schedule that would cover one but for its pause."""
+    """Targets by scope and key; ``paused`` has the name of a schedule that would cover one but for an endless pause."""
 
     scheduled: set[tuple[str, str]]
     paused: dict[tuple[str, str], str]
 
 
-def of_team(tx: Tx, team_id: str, now: datetime) -> Cover:
-    """Return the targets of the schedules that install updates, are not paused, and will run again."""
+def of_team(tx: Tx, team_id: str) -> Cover:
+    """Return the targets of the schedules that install updates and will run again, if only after a pause."""
     candidates, cover = Targets(selection.all_candidates(tx, team_id)), Cover(set(), {})
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
         if schedule.definition.policy.mode != "apply":
             continue
         places = [candidate.place for candidate in candidates.of(schedule.definition)]
-        if schedule_span.is_paused(schedule, now):
+        if schedule.paused_until == INDEFINITELY:
             cover.paused.update(dict.fromkeys(places, schedule.name))
         elif schedule.next_at:
             cover.scheduled.update(places)
@@ -66,7 +66,7 @@ def _excluded_by_schedules(tx: Tx, team_id: str) -> set[str]:
 
 def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:
     """Resolve the finding "In no schedule" of the guests that are in one now, and what an exclusion makes moot."""
-    scheduled = of_team(tx, team_id, now).scheduled
+    scheduled = of_team(tx, team_id).scheduled
     covered = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest and one.place in scheduled}
     unpatched = excluded(tx, team_id, now)
     tracking.resolve(tx, team_id, "no_schedule", covered | unpatched, now)

@@ -8,6 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.fleet import selection_warning
+from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
@@ -54,6 +55,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         rhythm=rhythm.of(occurrences.window, now).words,
         time=occurrences.window.cron if is_own else "",
         duration_seconds=occurrences.window.duration_seconds if is_own else 0,
+        guest_names=_guest_names(tx, schedule),
     )
 
 
@@ -67,6 +69,18 @@ def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with a further warning if its name says another rhythm; the overview does not repeat that."""
     misnamed = rhythm.contradiction(shown.name, rhythm.of(occurrence.load(tx, shown.window_id).window, now))
     return replace(shown, warnings=[misnamed, *(shown.warnings or ())]) if misnamed else shown
+
+
+def _guest_names(tx: Tx, schedule: schedule_store.Schedule) -> dict[str, str]:
+    """Return the names by VMID; guests of several clusters may share one."""
+    vmids = {*schedule.definition.select.vmids, *schedule.definition.exclude.vmids}
+    if not vmids:
+        return {}
+    names: dict[str, list[str]] = {}
+    for guest in selection_store.guest_summaries(tx, [schedule.team_id], vmids=vmids):
+        if guest.name:
+            names.setdefault(str(guest.vmid), []).append(guest.name)
+    return {vmid: "/".join(some) for vmid, some in names.items()}
 
 
 def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:

@@ -282,10 +282,9 @@ def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:
 
 
 def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
-    held = [(join(f"{item.name} {item.version}" for item in one.held_back), one.name) for one in targets]
-    return _by_reason(
-        "Held back", [(f"Suspected of a failure: {versions}.", name) for versions, name in held if versions]
-    )
+    held = [f"{item.name} {item.version} on {one.name}" for one in targets for item in one.held_back]
+    if held:
+        yield f"Held back after a failure: {join(held)}."
 
 
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:

@@ -54,22 +54,24 @@ _WORDED = frozenset(
 
 
 def targets(schedule: ScheduleRequest) -> str:
-    """Return what a schedule selects, such as ``All guests except 101`` or ``Guests with the tag web``."""
+    """Return what a schedule selects, such as ``All guests except web1 (101)`` or ``Guests with the tag web``."""
     select = schedule.select
+    names = schedule.guest_names if isinstance(schedule, Schedule) else {}
     noun = " and ".join(_KINDS[kind] for kind in select.kinds) or ("hosts" if select.agents else "guests")
     if schedule.maintenance is not None:
         noun = "nodes"
     criteria = list(_criteria(select))
-    if numbers := _numbers(select):
+    if numbers := _numbers(select, names):
         criteria.insert(0, ", ".join(numbers))
     text = f"{noun.capitalize()} {', '.join(criteria)}" if criteria else f"All {noun}"
-    return f"{text} except {excluded}" if (excluded := exclusions(schedule.exclude)) else text
+    return f"{text} except {excluded}" if (excluded := exclusions(schedule.exclude, names)) else text
 
 
-def exclusions(unwanted: Select) -> str:
-    """Return what a schedule excludes, such as ``101, db1, those with the tag prod``; empty if nothing."""
+def exclusions(unwanted: Select, names: Mapping[str, str]) -> str:
+    """Return what a schedule excludes, such as ``web1 (101), db1, those with the tag prod``; empty if nothing."""
     others = [f"those {text}" for text in _criteria(unwanted, without="names")]
-    return ", ".join([*_numbers(unwanted), *unwanted.names, *(_KINDS[kind] for kind in unwanted.kinds), *others])
+    kinds = [_KINDS[kind] for kind in unwanted.kinds]
+    return ", ".join([*_numbers(unwanted, names), *unwanted.names, *kinds, *others])
 
 
 def time(schedule: Schedule) -> str:
@@ -120,8 +122,9 @@ def differences(old: Schedule, new: Schedule) -> list[str]:
     ]
 
 
-def _numbers(select: Select) -> list[str]:
-    return [*map(str, select.vmids), *select.ranges]
+def _numbers(select: Select, names: Mapping[str, str]) -> list[str]:
+    guests = [f"{names[vmid]} ({vmid})" if vmid in names else vmid for vmid in map(str, select.vmids)]
+    return [*guests, *select.ranges]
 
 
 def _criteria(select: Select, without: str = "") -> Iterator[str]:

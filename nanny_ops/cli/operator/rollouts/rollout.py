@@ -127,8 +127,11 @@ def list_rollouts(
     limit: Limit = 50,
 ) -> None:
     """List rollouts, newest first."""
+    # A patch by hand is no rollout to people. Programs of earlier releases look for it here, also by its name.
+    by_hand = "" if as_json or name else "omit"
     with connect() as client:
-        show([asdict(rollout) for rollout in client.rollouts(limit, state=state, name=name)], COLUMNS, as_json=as_json)
+        found = client.rollouts(limit, state=state, name=name, by_hand=by_hand)
+    show([asdict(rollout) for rollout in found], COLUMNS, as_json=as_json)
 
 
 @app.command("show")

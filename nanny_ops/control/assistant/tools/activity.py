@@ -177,7 +177,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     schedules = [
         schedule_view.with_forecast(view.tx, item, view.now) if item.state == "active" else item for item in schedules
     ]
-    rollouts, _ = rollout_view.page(view.tx, view.person, args.limit, 0)
+    rollouts, _ = rollout_view.page(view.tx, view.person, args.limit, 0, by_hand="omit")
     rows: list[dict[str, Any]] = [
         {
             "type": "rollout",

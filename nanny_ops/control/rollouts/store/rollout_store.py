@@ -14,7 +14,7 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import has_prefix, total_of
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
-from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
+from nanny_ops.protocol.rollout import BY_HAND, FINAL_STATES, RolloutState, TargetState, TargetStep
 from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
 #: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
@@ -191,8 +191,13 @@ def open_of_teams(tx: Tx, teams: Collection[str]) -> list[Progress]:
 
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str) -> tuple[list[Progress], int]:
-    """Return a page, newest first, and the total; filters are columns, or ``id`` with the beginning of an ID."""
+    """Return a page, newest first, and the total.
+
+    Filters are columns, ``id`` with the beginning of an ID, and ``by_hand``, which ``omit`` sets to leave those out.
+    """
     chosen: ColumnElement[bool] = rollouts.c.team_id.in_(teams)
+    if filters.pop("by_hand", "") == "omit":
+        chosen &= rollouts.c.rings[(0, "name")].as_string().is_distinct_from(BY_HAND)
     for name, value in filters.items():
         if value:
             chosen &= (

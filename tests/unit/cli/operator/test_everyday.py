@@ -157,7 +157,7 @@ def test_patch_show_begins_with_the_order_and_keeps_the_lines_of_a_saved_log(sim
     command = run("patch shop --yes").stdout.splitlines()[-1].removeprefix("Details: nanny-ops ")
     shown = run(command).stdout
     (why,) = [row["why"] for row in json.loads(run("updates --json").stdout) if row["name"] == "shop"]
-    assert why.endswith("rolled_back: shop.service has failed.")
+    assert why.endswith("Its last patch was rolled back: shop.service has failed.")
     assert shown.startswith("order  ")
     assert shown.count("shop.service has failed.") == 1
     assert re.search(r"\nsays +Starting shop\n +No module cart\n", shown), shown

@@ -219,15 +219,14 @@ def test_the_backup_before_a_patch_resolves_a_failed_one_before_the_node_lists_i
     assert check(site, "backup_failed") == {}
 
 
-@pytest.mark.parametrize("until", [None, timedelta(days=30)])
-def test_a_paused_schedule_covers_no_guest(
-    site: Site, until: timedelta | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_only_a_pause_without_an_end_leaves_a_guest_in_no_schedule(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     definition = ScheduleRequest(name="weekly", window="w", policy=PatchTerms(mode="apply"), select=Select(vmids=[101]))
     schedule = SimpleNamespace(name="weekly", definition=definition, next_at=site.now, paused_until=None)
     monkeypatch.setattr(schedule_store, "filter_by", lambda *_, **__: [schedule])
     assert "web1 (101)" not in check(site, "no_schedule")
-    schedule.paused_until = site.now + until if until else INDEFINITELY
+    schedule.paused_until = site.now + timedelta(days=30)
+    assert "web1 (101)" not in check(site, "no_schedule")
+    schedule.paused_until = INDEFINITELY
     assert check(site, "no_schedule")["web1 (101)"].startswith("Its schedule 'weekly' is paused")
 
 

@@ -110,7 +110,8 @@ def test_failed_check_keeps_known_updates_and_records_the_reason(results: Result
     results.end(change("a"))
     results.end(outcome="blocked")
     row = results.rows()["web1"]
-    assert (row.state, row.pending, row.why) == ("pending", 1, "blocked: It did not go well.")
+    assert (row.state, row.pending) == ("pending", 1)
+    assert row.why == "Its last check did not succeed (blocked). It did not go well."
     results.end(outcome="blocked", target="lxc:101")
     assert results.rows()["web2"].state == "unknown"
 

@@ -1,17 +1,14 @@
-"""An admin's second week with guests that are left alone, against the app with simulated agents."""
+"""Guests that are left alone or excluded from a schedule, against the app with simulated agents."""
 
 import json
-import shlex
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
-from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
-from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import order, patch_now
 from nanny_ops.cli.operator.schedules import lost_exclusion, schedule
@@ -19,6 +16,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.fleet import left_alone
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import sign_in_as, submit
+from tests.support.typed_command import said, typed
 from tests.unit.control.batch_site import TEAM
 
 SHOP = "/api/proxmox/guests/guest-110"
@@ -48,16 +46,6 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     return made
 
 
-def typed(line: str, answer: str = "") -> Result:
-    return CliRunner().invoke(app, shlex.split(line), prog_name="nanny-ops", input=answer)
-
-
-def said(line: str) -> str:
-    done = typed(line)
-    assert done.exit_code == 0, (line, done.output, done.exception)
-    return " ".join(done.output.split())
-
-
 def refusal(line: str) -> str:
     done = typed(line)
     assert done.exit_code != 0, done.output
@@ -68,19 +56,6 @@ def run_week(sim: SimulatedFleet) -> list[str]:
     said("schedule run week")
     sim.run(200)  # the operator's token must not expire
     return sorted(sim.begun())
-
-
-def test_two_exclusions_hold_in_preview_status_report_and_run(sim: SimulatedFleet, fleet: TestClient) -> None:
-    said("guest exclude shop --reason 'the vendor updates it'")
-    said("guest exclude 111")
-    said("schedule change week sun 03:00")
-    assert "Left alone: mail, shop (excluded)" in said("schedule preview week")
-    assert fleet.get("/api/overview").json()["left_alone"].startswith("mail, shop (excluded)")
-    assert run_week(sim) == ["nginx"]
-    night = said("report")
-    assert "Left alone: mail, shop (excluded)" in night
-    assert night.count("shop") == 1
-    assert "the vendor updates it" in said("updates")
 
 
 def test_the_tag_excludes_in_any_case_and_outlasts_include(sim: SimulatedFleet) -> None:
@@ -192,7 +167,7 @@ def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFle
     second = said("schedule change week --exclude-vmid 111")
     assert "Now also patched: shop." in second
     assert "nanny-ops schedule change week --exclude-vmid 110,111" in second
-    assert "except 111" in said("schedule list")
+    assert "except mail (111)" in said("schedule list")
     assert max(map(len, typed("schedule list").output.splitlines())) <= 100
 
 

@@ -49,7 +49,7 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     first = fleet.night()
     assert (fleet.begun()[0], fleet.pending()) == ("shop", {"shop": [*LIBS, "shop"]})
     assert commands(fleet) == ["nanny-ops hold add shop --guest 100 --reason '2 was rolled back on shop' --days 7"]
-    assert "Held back: shop. Suspected of a failure: shop 2." in described(fleet)
+    assert "Held back after a failure: shop 2 on shop." in described(fleet)
     reports = [first, fleet.night(), fleet.night()]
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
     assert all("Suspected of having broken it: shop 2." in text for text in reports)
@@ -202,7 +202,7 @@ def test_a_guest_whose_check_fails_is_no_canary(fleet: PackagedFleet, after_fail
     fleet.schedule(after_failure=after_failure)
     fleet.night()
     assert (fleet.begun()[0], fleet.pending(), fleet.runs()[0].result[:7]) == ("wiki", {}, "partial")
-    assert "In doubt: shop. Its last check or patch ended with partial" in described(fleet)
+    assert "In doubt: shop. Its last patch did not succeed (partial)" in described(fleet)
 
 
 def test_a_rollout_that_an_admin_has_halted_still_blocks(fleet: PackagedFleet) -> None:

@@ -60,8 +60,8 @@ def test_preview_add_and_delete(console: TestClient, fleet: TestClient) -> None:
     assert 'value="web, db"' in preview
     assert windows(fleet) == []
     page = send(console, **FORM)
-    assert "Containers with tag web or db" in page.text
-    assert "Run web now? It installs updates on containers with tag web or db, except those with tag prod." in page.text
+    assert "Containers with the tag web or db" in page.text
+    assert "now? It installs updates on containers with tag web or db, except those with the tag prod." in page.text
     made = definition(fleet, "web")
     assert (made["exclude"]["tags"], made["reboot"], made["approvers"]) == (["prod"], "if-required", 1)
     assert windows(fleet) == ["30 2 * * sat#2"]

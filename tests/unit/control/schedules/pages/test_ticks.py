@@ -47,7 +47,7 @@ def test_unticking_a_second_guest_keeps_the_first_excluded(console: TestClient, 
     stored = definition(fleet, "weekly")
     assert stored["exclude"]["vmids"] == [100, 101]
     assert stored["select"]["vmids"] == []
-    assert "All guests except 100, 101" in console.get("/console/schedules").text
+    assert "All guests except web1 (100), web2 (101)" in console.get("/console/schedules").text
     assert "Now also patched: web1." in toggle(console, page, WEB1).text
     assert definition(fleet, "weekly")["exclude"]["vmids"] == [101]
 
