@@ -13,6 +13,7 @@ import httpx
 
 from nanny_ops.control.support import outbound
 from nanny_ops.errors import ServiceFailed, ValidationFailed
+from nanny_ops.protocol.text.plural import counted
 
 #: The time between two calls.
 INTERVAL = timedelta(minutes=5)
@@ -65,12 +66,12 @@ def is_monitor(url: str) -> bool:
 
 def advice(url: str) -> str:
     """Return what to set in the monitor of a checked URL."""
-    called = f"It is called every {_minutes(INTERVAL)} minutes, and after each run."
+    called = f"It is called every {_minutes(INTERVAL)}, and after each run."
     if _is_kuma(httpx.URL(url)):
         seconds = int(SILENCE.total_seconds())
         return f"{called} In Uptime Kuma, set Heartbeat Interval to {seconds} seconds and Retries to 0."
     half = _minutes(SILENCE / 2)
-    return f"{called} In Healthchecks, set Period to {half} minutes and Grace Time to {half} minutes."
+    return f"{called} In Healthchecks, set Period to {half} and Grace Time to {half}."
 
 
 async def call(url: str, signal: Signal) -> None:
@@ -130,5 +131,5 @@ def _is_kuma(url: httpx.URL) -> bool:
     return _KUMA_PUSH.search(url.path) is not None
 
 
-def _minutes(span: timedelta) -> int:
-    return span // timedelta(minutes=1)
+def _minutes(span: timedelta) -> str:
+    return counted(span // timedelta(minutes=1), "minute")

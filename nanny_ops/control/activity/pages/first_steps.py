@@ -67,7 +67,7 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
 
 
 def _updates(guests: Sequence[Entry]) -> Step:
-    is_done = any(entry.updates not in {"", "unknown"} for entry in guests)
+    is_done = any(entry.updates not in {"", "unknown", "left_alone"} for entry in guests)
     detail = "The agent checks the running guests by itself; that installs nothing."
     return Step("See the updates", is_done, detail, "Show the guests", "/console/guests?sort=updates", bool(guests))
 

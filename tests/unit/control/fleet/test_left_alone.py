@@ -9,7 +9,8 @@ import pytest
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet import installed, left_alone, patch_metrics, patch_status, selection
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet import left_alone, patch_metrics, patch_status, selection
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.orders import order_service
@@ -178,7 +179,7 @@ def test_a_new_guest_with_the_vmid_of_an_appliance_is_none(sim: SimulatedFleet) 
     turn_out_an_appliance(sim)
     sim.start()
     sim.run()
-    sim.database.write_now(lambda tx: installed.forget(tx, "c", "lxc:100"))
+    sim.database.write_now(lambda tx: fleet_installed.forget(tx, "c", "lxc:100"))
     assert row_of(sim, "nas").kept_by == ""
 
 

@@ -167,5 +167,8 @@ releases:
       - investigation - an approved patch gets a snapshot, the health check and a
         rollback without ``careful``, which adds only the restart of services.
       - order - a failed patch ends with its reason, where it said ``None``.
+      minor_changes:
+      - order, rollout, schedule - new options ``run_updaters``, ``include_held``
+        and ``ignore_exclusion``.
       release_summary: A failed patch names its reason, and an approved patch is protected.
     release_date: '2026-12-30'

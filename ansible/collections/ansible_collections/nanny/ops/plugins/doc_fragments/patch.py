@@ -92,6 +92,13 @@ options:
   update_images:
     description: Also update the images of the Docker Compose projects in a guest.
     type: bool
+  include_held:
+    description: Suspects of failed patches to install although a schedule holds them back.
+    type: list
+    elements: str
+  ignore_exclusion:
+    description: Patch a guest that is named by its number although an admin has excluded it.
+    type: bool
   run_updaters:
     description: Also run the updaters of the applications in a guest, such as C(update) of community-scripts.
     type: bool

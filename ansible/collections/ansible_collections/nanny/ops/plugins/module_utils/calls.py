@@ -21,6 +21,8 @@ ORDER = (
     "script_args",
     "exclude",
     "only",
+    "include_held",
+    "ignore_exclusion",
     "security_only",
     "cves",
     "timeout_seconds",

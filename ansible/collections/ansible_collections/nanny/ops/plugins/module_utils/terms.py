@@ -42,6 +42,8 @@ TERMS = {
     "only": {"type": "list", "elements": "str"},
     "security_only": {"type": "bool"},
     "cves": {"type": "list", "elements": "str"},
+    "include_held": {"type": "list", "elements": "str"},
+    "ignore_exclusion": {"type": "bool"},
     "dist_upgrade": {"type": "bool"},
     "autoremove": {"type": "bool"},
     "conffiles": {"type": "str", "choices": ["keep", "hold-back"]},

@@ -85,6 +85,11 @@ argument_specs:
               Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables
               them.
             type: int
+          application_checks:
+            description: >-
+              Ask GitHub every six hours whether applications from community-scripts have newer versions.
+            type: str
+            choices: ["on", "off"]
           cve_exploited_days:
             description: >-
               Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline.
