@@ -168,6 +168,11 @@ def is_application(name: str) -> bool:
     return name.startswith(PREFIX)
 
 
+def spelled_out(name: str) -> str:
+    """Return ``the application homepage`` for ``app:homepage``, and the name of a package as it is."""
+    return f"the application {name.removeprefix(PREFIX)}" if is_application(name) else name
+
+
 def matches(name: str, pattern: str) -> bool:
     """Return whether a pattern such as ``app:homepage`` or ``app:*`` names an application."""
     return is_application(pattern) and fnmatchcase(name, pattern.removeprefix(PREFIX).lower())

@@ -9,6 +9,7 @@ from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.duration import in_words
 from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.protocol.updater import spelled_out
 
 Level = Literal["degraded", "unknown", "failed", "warning", "pending", "success", "skipped"]
 #: ``outcome``: only a patch that ends badly stops the work. ``verdict``: so does a degraded or unknown target.
@@ -329,7 +330,8 @@ class Breakage:
     @property
     def suspect(self) -> str:
         """Return the sentence about the suspect; empty if there is none."""
-        name, certainty = f"{self.package} {short(self.version)}".strip(), CERTAINTY.get(self.why, "a guess")
+        name = f"{spelled_out(self.package)} {short(self.version)}".strip()
+        certainty = CERTAINTY.get(self.why, "a guess")
         alike = f" As likely: {first_of(self.alike, NAMED)}." if self.alike else ""
         return f"Suspect: {name} ({certainty}).{alike}" if self.package else ""
 

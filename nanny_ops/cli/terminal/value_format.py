@@ -25,7 +25,7 @@ def written(value: Any, key: str = "") -> str:
     if isinstance(value, int | float) and key in BY_KEY:
         return BY_KEY[key](value)
     if isinstance(value, Mapping):
-        pairs = ((label(name), written(item, name)) for name, item in value.items())
+        pairs = ((label(name), written(item, name).strip()) for name, item in value.items())
         return ", ".join(f"{name} {text}" for name, text in pairs if text)
     if isinstance(value, list | tuple):
         between = "; " if any(isinstance(item, Mapping) for item in value) else ", "
@@ -80,6 +80,6 @@ BY_KEY: dict[str, Callable[[float], str]] = {
         ("size", "used", "total", "allocated", "free", "available", "mem", "maxmem", "disk", "maxdisk"), size
     ),
     **dict.fromkeys(("memory_mb", "swap_mb"), _mebibytes),
-    **dict.fromkeys(("expires", "last_sync", "next_sync", "time", "starttime", "endtime"), _instant),
+    **dict.fromkeys(("at", "expires", "last_sync", "next_sync", "time", "starttime", "endtime"), _instant),
     **dict.fromkeys(("uptime", "timeout_seconds", "freshness_seconds", "age_seconds"), format_duration),
 }

@@ -9,7 +9,7 @@ from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.patch_status import STALE
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
-from nanny_ops.errors import NotFound
+from nanny_ops.control.support import unknown_id
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.views.image import ImageRow, ImageState
@@ -24,7 +24,7 @@ def rows(tx: Tx, teams: Collection[str], now: datetime, guest_id: str = "") -> l
     elif (one := proxmox_store.guest(tx, guest_id, teams)) is not None:
         guests, statuses = [one], patch_status_store.get_many(tx, teams, [(one.scope, f"{one.kind}:{one.vmid}")])
     else:
-        raise NotFound(f"There is no guest '{guest_id[:64]}'.")
+        raise unknown_id.not_found("guest", guest_id)
     found = []
     for guest in guests:
         if (status := statuses.get((guest.scope, f"{guest.kind}:{guest.vmid}"))) is None:

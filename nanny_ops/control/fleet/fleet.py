@@ -26,6 +26,7 @@ from nanny_ops.control.fleet.data_source import (
 )
 from nanny_ops.control.fleet.store import fact_store, proxmox_store, storage_store, task_store
 from nanny_ops.control.fleet.store.exposition_store import ExportedGuest, guests_of
+from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 
@@ -172,7 +173,7 @@ def measured(tx: Tx, person: Person, noun: MeasuredNoun, key: str) -> Measured:
     }
     found = finders[noun](tx, key, person.teams)
     if found is None:
-        raise NotFound(f"There is no {noun} '{key}'.")
+        raise unknown_id.not_found(noun, key)
     return found
 
 
@@ -199,7 +200,7 @@ def _require_exists(tx: Tx, person: Person, cluster: str, node: str = "") -> Non
 
 def _detail(tx: Tx, resource: Thing | None, noun: str, key: str, now: datetime) -> dict[str, Any]:
     if resource is None:
-        raise NotFound(f"There is no {noun} '{key}'.")
+        raise unknown_id.not_found(noun, key)
     shown = {**_to_responses(tx, [resource], now)[0], "known": _known(tx, resource, now)}
     return {**shown, "reported": resource.body} if hasattr(resource, "body") else shown
 

@@ -1,9 +1,10 @@
 """Error responses: flat for agents, nested for operators, both from one exception class."""
 
+import dataclasses
 import json
 import re
 import uuid
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -41,6 +42,7 @@ log = structlog.get_logger()
 #: Declares, as ``responses`` of a router or route, that its errors are flat, as agents read them. Others are nested.
 FLAT: dict[int | str, dict[str, Any]] = {"default": {"description": "A flat error, as agents read it"}}
 
+UNKNOWN_FIELD = frozenset({"unexpected_keyword_argument", "extra_forbidden"})
 #: Errors of a body that does not say which of several records it is.
 UNION_TAGS = {"union_tag_invalid", "union_tag_not_found"}
 NOT_JSON = "body: must be a JSON object, sent with the header 'Content-Type: application/json'."
@@ -153,7 +155,17 @@ async def _invalid(request: Request, error: Exception) -> JSONResponse:
     assert isinstance(error, RequestValidationError)  # noqa: S101  the handler is registered for it
     if error.body and isinstance(error.body, bytes):  # FastAPI parses only what is declared as JSON
         return render(request, ValidationFailed(NOT_JSON, field="body"))
-    return render(request, from_validation(_without_kind(list(error.errors()), error.body)))
+    errors = _without_kind(list(error.errors()), error.body)
+    return render(request, from_validation(errors, _body_fields(request)))
+
+
+def _body_fields(request: Request) -> list[str]:
+    """Return the names of the fields in the body of a request; none if its route takes several kinds of bodies."""
+    body = getattr(request.scope.get("route"), "body_field", None)
+    record = body.field_info.annotation if body else None
+    if dataclasses.is_dataclass(record):
+        return [field.name for field in dataclasses.fields(record)]
+    return list(getattr(record, "model_fields", ()))
 
 
 def from_error(error: ValidationError) -> BadRequest:
@@ -161,7 +173,7 @@ def from_error(error: ValidationError) -> BadRequest:
     return from_validation(list(error.errors(include_url=False, include_context=False)))
 
 
-def from_validation(errors: list[Any]) -> BadRequest:
+def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRequest:
     """Turn pydantic's list into one sentence that names the first field, with all of them in the details."""
     first = errors[0]
     if first["type"] == "json_invalid":
@@ -169,7 +181,10 @@ def from_validation(errors: list[Any]) -> BadRequest:
     if first["type"] in UNION_TAGS and "'action'" in first["msg"]:
         return UnknownAction(f"action: {_problem(first)}")
     fields = [{"field": _field(item), "problem": _problem(item)} for item in errors[:20]]
-    return ValidationFailed(f"{fields[0]['field']}: {fields[0]['problem']}", field=fields[0]["field"], fields=fields)
+    message = f"{fields[0]['field']}: {fields[0]['problem']}"
+    if body_fields and first["type"] in UNKNOWN_FIELD and tuple(first["loc"][:-1]) == ("body",):
+        message += f" Its fields are: {', '.join(body_fields)}."
+    return ValidationFailed(message, field=fields[0]["field"], fields=fields)
 
 
 def check_choice(field: str, value: str, choices: Iterable[str]) -> None:
@@ -190,7 +205,7 @@ def _without_kind(errors: list[Any], body: Any) -> list[Any]:
 
 def _problem(item: Any) -> str:
     """Return pydantic's sentence, or a plainer one for an unknown field, and for a value that is not a choice."""
-    if item["type"] in {"unexpected_keyword_argument", "extra_forbidden"}:
+    if item["type"] in UNKNOWN_FIELD:
         return "is not a field of this request."
     if item["type"] == "union_tag_not_found":
         return "Field required"

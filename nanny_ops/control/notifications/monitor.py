@@ -44,7 +44,8 @@ def check_url(url: str) -> str:
     parsed = httpx.URL(outbound.check_url(url))
     if _PAGE.fullmatch(parsed.path):
         raise ValidationFailed(
-            "url: this is a page of the monitor. Give the ping URL of Healthchecks, or the push URL of Uptime Kuma.",
+            "url: this is the address of a page, not of a check. Give the ping URL of Healthchecks, such as "
+            "https://hc-ping.com/UUID, or the push URL of Uptime Kuma, such as https://HOST/api/push/TOKEN.",
             field="url",
         )
     if _is_kuma(parsed):

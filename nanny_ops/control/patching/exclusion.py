@@ -16,7 +16,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.errors import Conflict, NotFound, ValidationFailed
+from nanny_ops.control.support import unknown_id
+from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PatchTerms
@@ -94,7 +95,7 @@ def _to_change(tx: Tx, person: Person, guest_id: str) -> Guest:
     proxmox_store.lock(tx)  # a report writes the guest's whole row
     guest = proxmox_store.guest(tx, guest_id, person.teams)
     if guest is None:
-        raise NotFound(f"There is no guest '{guest_id[:64]}'.")
+        raise unknown_id.not_found("guest", guest_id)
     person.require(guest.team_id, "operator", "patch")
     return guest
 

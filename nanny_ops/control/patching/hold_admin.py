@@ -19,6 +19,7 @@ from nanny_ops.control.patching import hold, package_pattern
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.support import unknown_id
 from nanny_ops.control.updaters import store as application_store
 from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol import image_name, updater
@@ -181,7 +182,7 @@ def _team(tx: Tx, person: Person, request: ExceptionRequest) -> str:
     else:
         guest = proxmox_store.guest(tx, request.guest_id, person.teams)
         if guest is None:
-            raise NotFound(f"There is no guest '{request.guest_id}'.")
+            raise unknown_id.not_found("guest", request.guest_id)
         team_id = guest.team_id
     person.require(team_id, "operator", "patch")
     return team_id

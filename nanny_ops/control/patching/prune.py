@@ -27,6 +27,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.store import prune_store
+from nanny_ops.control.support import unknown_id
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.realtime import PRUNE_OPERATIONS
@@ -250,7 +251,7 @@ def _require_exists(tx: Tx, person: Person, request: PruneRequest) -> None:
     if request.guest_id:
         guest = proxmox_store.guest(tx, request.guest_id, person.teams)
         if guest is None:
-            raise NotFound(f"There is no guest '{request.guest_id}'.")
+            raise unknown_id.not_found("guest", request.guest_id)
         person.require(guest.team_id, "operator", "patch")
     names = proxmox_store.names(tx, person.teams, "cluster") if request.cluster else {}
     if request.cluster and request.cluster not in {*names, *names.values()}:

@@ -5,10 +5,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import explanation
+from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure import failure_history, held_suspects, held_versions, next_steps
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import arrears, images, results
 from nanny_ops.control.reports.held_back import HeldItems
@@ -21,6 +22,7 @@ from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.verdict import DOWN, PASSED, SEARCHED, VerdictReason
 from nanny_ops.protocol.views.upkeep import UpkeepRow
@@ -61,6 +63,12 @@ class Entry:
     is_excluded: bool
     #: Whether the item of its failure says what the next run does; that ends with a later patch, as one by hand.
     says_next_step: bool
+    #: Whether an admin has it left alone by all schedules today.
+    is_left_alone: bool
+    #: Whether it was rolled back, and a later patch has passed.
+    is_patched_since: bool
+    #: The suspects that schedules hold on it, in words, unless the report has a section on those.
+    suspects: str
 
     @property
     def needs_attention(self) -> bool:
@@ -95,6 +103,7 @@ def of_targets(
             troubles = list(_warnings(tx, target, chosen, holds.days))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         is_excluded = row is not None and row.guest_id in excluded
+        has_open_fixes = is_done and not is_excluded and row is not None and open_fixes(row, chosen) > 0
         entries.append(
             Entry(
                 target=target,
@@ -102,14 +111,47 @@ def of_targets(
                 held_back=held.of_targets.get(key),
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
-                has_open_fixes=is_done and not is_excluded and row is not None and open_fixes(row, chosen) > 0,
+                has_open_fixes=has_open_fixes and not _is_for_next_run(tx, target, row),
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
                 is_excluded=is_excluded,
                 says_next_step=_says_next_step(tx, target),
+                is_left_alone=row is not None and row.kept_by == "admin",
+                is_patched_since=_is_patched_since(tx, target),
+                suspects="" if held.items() else _suspects(tx, subject.team_id, row),
             )
         )
     return entries
+
+
+def _is_for_next_run(tx: Tx, target: ReportTarget, row: UpkeepRow | None) -> bool:
+    """Return whether a check has found a target's fixes only after its patch, and a schedule will install them."""
+    patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
+    if patch is None or patch.finished_at is None or row is None or row.looked_at is None:
+        return False
+    if parse_stamp(row.looked_at) <= patch.finished_at:
+        return False
+    cover = tx.found(("cover", patch.team_id), lambda: schedule_cover.of_team(tx, patch.team_id))
+    return status_update.place(tx, patch) in cover.scheduled
+
+
+def _is_patched_since(tx: Tx, target: ReportTarget) -> bool:
+    patch = order_store.find(tx, target.order_id) if target.result == Result.ROLLED_BACK else None
+    if patch is None or patch.kind != "patch":
+        return False
+    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    return history.placed_at > patch.created_at and not history.has_failed
+
+
+def _suspects(tx: Tx, team_id: str, row: UpkeepRow | None) -> str:
+    if row is None or not row.pending:
+        return ""
+    versions = [
+        (suspect.package, suspect.version)
+        for suspect in held_suspects.of_teams(tx, [team_id])
+        if any((target.target, target.name) == (row.target, row.name) for target in suspect.targets.values())
+    ]
+    return held_versions.describe(versions) if versions else ""
 
 
 def _says_next_step(tx: Tx, target: ReportTarget) -> bool:

@@ -132,7 +132,7 @@ def build(
         begun=not report_store.not_begun(tx, [subject.id]),
         title=wording.line(_title(subject, parts)),
         severity=severity,
-        lead=wording.line(_lead(subject, children, attention, zone, has_findings=bool(parts.findings))),
+        lead=wording.line(_lead(subject, children, attention, zone, parts)),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
         summary=[_section(section, zone) for section in summary if section.items],
         targets=targets,
@@ -298,8 +298,7 @@ def _lead(
     children: Sequence[Child],
     attention: Sequence[ReportItem],
     zone: tzinfo | None,
-    *,
-    has_findings: bool,
+    parts: _Parts,
 ) -> str:
     period = wording.local(subject.started_at, zone)
     end = max((child.finished_at for child in children if child.finished_at), default=None)
@@ -310,8 +309,10 @@ def _lead(
     verdict = (
         f"{counted(len(attention), 'item needs', 'items need')} attention." if attention else "Nothing needs attention."
     )
-    if has_findings and not attention:
+    if parts.findings and not attention:
         verdict = "Nothing in this run needs attention."
+    if attention and (since := [entry.target.name for entry in parts.entries if entry.is_patched_since]):
+        verdict = f"{counted(len(attention), 'item')} needed attention. Patched since: {first_of(since, NAMED)}."
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
     remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
     return f"{period}. {verdict} {remains} {note}"

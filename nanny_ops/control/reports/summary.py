@@ -57,7 +57,7 @@ def done(entries: Sequence[Entry], closed: Sequence[ReportItem]) -> list[ReportI
     changed = [entry for entry in entries if entry.target.result in patched.CHANGED]
     if not changed:
         return []
-    groups = patched.groups((entry.target, _pending(entry)) for entry in changed if _is_plain(entry))
+    groups = patched.groups((entry.target, _after_patch(entry)) for entry in changed if _is_plain(entry))
     return [*groups, patched.totals([entry.target for entry in changed]), *closed]
 
 
@@ -98,9 +98,11 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
 
 
 def left_alone(entries: Sequence[Entry]) -> Iterator[ReportItem]:
-    """Yield one line for all guests that nanny-ops does not patch, with what keeps them current."""
+    """Yield a line for the guests that the run has left alone, and one for those that an admin has excluded since."""
     if guests := [(entry.target.name, entry.left_out) for entry in entries if entry.left_out in kept_by.REMARKS]:
         yield ReportItem(name=f"{kept_by.LABEL}: {kept_by.names(guests)}")
+    if since := [entry for entry in entries if entry.is_left_alone and entry.left_out not in kept_by.REMARKS]:
+        yield ReportItem(name=f"{kept_by.LABEL} at present: {_names(since)}")
 
 
 def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
@@ -189,6 +191,11 @@ def _is_plain(entry: Entry) -> bool:
 
 def _pending(entry: Entry) -> str:
     return _PENDING[entry.pending.status] if entry.pending else ""
+
+
+def _after_patch(entry: Entry) -> str:
+    pending = _pending(entry)
+    return f"{pending} (held back: {entry.suspects})" if pending and entry.suspects else pending
 
 
 def _names(entries: Sequence[Entry]) -> str:

@@ -17,7 +17,7 @@ SPARE = "It has updates, and is neither tagged prod nor under HA."
 NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
 ONLY_DNS = f"It serves DNS, but no other target with updates fits; to choose one yourself, tag it {TAG}."
 NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
-NO_FIT = "It has no known updates, but those that have some are in doubt, locked or offline."
+NO_FIT = "It has no known updates, but no target that has some is fit to go first."
 
 
 def choose(
@@ -25,7 +25,8 @@ def choose(
 ) -> dict[Place, str]:
     """Return the canaries with the reason: those tagged so that have updates, else the one best suited.
 
-    Even a poor canary is better than none, with which several targets would be patched at once.
+    ``plans`` also has the targets that were kept from the first ring. Even a poor canary is better than none, with
+    which several targets would be patched at once.
     """
     # A canary that is likely to fail, or cannot begin, would halt the rollout.
     delays = {target.place: (bool(plans[target.place].doubt), *_delays(tx, target, now)) for target in targets}
@@ -56,7 +57,7 @@ def choose(
     if best is None:
         return {}
     if not due:
-        return {best.place: NO_FIT if any(plans[target.place].has_updates for target in targets) else NO_UPDATES}
+        return {best.place: NO_FIT if any(plan.has_updates for plan in plans.values()) else NO_UPDATES}
     if plans[best.place].serves_dns:
         return {best.place: ONLY_DNS}
     return {best.place: SPARE if _is_spare(tx, best) else NO_SPARE}

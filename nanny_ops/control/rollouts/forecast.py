@@ -7,7 +7,7 @@ from typing import Literal
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import own_machine
+from nanny_ops.control.fleet import left_alone, own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
@@ -101,7 +101,7 @@ class Planner:
             held_back=held,
             suspects=self._suspects(place, packages or [], images) if policy.mode == "apply" else [],
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
-            cautions=_cautions(known, packages or []) if policy.mode == "apply" else [],
+            cautions=[*self._return(machine), *_cautions(known, packages or [])] if policy.mode == "apply" else [],
             lacks=self._lacks(machine),
             images=images,
             applications=self._applications(machine, known, outlook),
@@ -151,6 +151,9 @@ class Planner:
             return partner
         if own.search.blamed or own.search.pool:
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
+        if own.released:
+            released = held_versions.describe(own.released)
+            return f"Its patch of {own.broken_at:%Y-%m-%d} failed, and the suspect is no longer held: {released}."
         if known.lacks_repository:
             return known.trouble
         if known.trouble:
@@ -160,6 +163,14 @@ class Planner:
         if next_boot := known.body.get(NEXT_BOOT):
             return f"It will not be rebooted. {next_boot}"
         return "Its last patch failed." if own.has_failed else ""
+
+    def _return(self, machine: Candidate) -> list[str]:
+        """Return the caution for a guest that is left alone now, and no longer at the start."""
+        if left_alone.exclusion_of(machine.guest, self._now) and not left_alone.exclusion_of(
+            machine.guest, self._start
+        ):
+            return ["The exclusion ends before this run; 'nanny-ops guest exclude' extends it."]
+        return []
 
     def _lacks(self, machine: Candidate) -> list[str]:
         """Return the features that the rollout would use, and that the target's agent or script does not have."""

@@ -1,5 +1,6 @@
 """The plan of a rollout in plain words: what happens to which target, and which of them cannot be protected."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 
@@ -16,7 +17,13 @@ from nanny_ops.protocol.updater import WHY_NOT_UPDATED
 MAX_NAMES, MAX_REASONS = 12, 10
 UNPROTECTED = "Cannot be protected"
 DRY_RUN = "This is a dry run: it lists the updates and installs nothing."
-_LEFT_OUT = {"excluded": "Excluded.", "stopped": "Not running."}
+_LEFT_OUT = {"excluded": "Excluded here, not from other schedules.", "stopped": "Not running."}
+#: What becomes of an update that no canary got, by ``if_untested``.
+_IF_UNTESTED = {
+    "install": "An update that no canary got is installed all the same.",
+    "skip": "An update that no canary got is left.",
+    "halt": "An update that no canary got halts the work.",
+}
 
 
 def describe(plan: RolloutPlan) -> list[str]:
@@ -59,6 +66,12 @@ def exceptions(plan: RolloutPlan) -> list[str]:
     return [*weak, *left, *_cautions(targets), *_doubts(targets), *_held_back(targets)]
 
 
+def left_updates(plan: RolloutPlan) -> list[str]:
+    """Return only the images, applications and suspects that a plan does not update."""
+    targets = _targets(plan)
+    return [*_images_left(targets), *_applications_left(targets), *_held_back(targets)]
+
+
 def unsaid(warnings: Iterable[str], described: Sequence[str]) -> list[str]:
     """Return the warnings of a forecast, each ``names: text``, that a description does not contain."""
     return [text for text in warnings if not any(line.endswith(text.split(": ", 1)[-1]) for line in described)]
@@ -88,6 +101,8 @@ def _left_out(plan: RolloutPlan) -> Iterator[str]:
     yield from _by_reason("Left out", [(_LEFT_OUT.get(item.why, item.reason), item.name) for item in others])
     if line := kept_by.line((item.name, item.kept_by) for item in plan.skipped if item.kept_by):
         yield line
+    excluded = [item for item in plan.skipped if item.kept_by == "admin"]
+    yield from (f"{item.name}: {item.reason}" for item in excluded[:MAX_REASONS])
 
 
 def _why_canary(plan: RolloutPlan, ring: PlannedRing) -> str:
@@ -109,6 +124,9 @@ def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     parts = [_ring_targets(plan, ring), why]
     if plan.request.versions == "tested" and plan.request.policy.mode == "apply" and ring is not plan.rings[0]:
         parts.append(_versions(ring.targets))
+        is_canary_idle = not any(target.may_have_work for target in plan.rings[0].targets)
+        if is_canary_idle and any(target.packages and VERSIONS not in target.lacks for target in ring.targets):
+            parts.append(_IF_UNTESTED.get(plan.request.if_untested, ""))
     if why and size == 1 and plan.request.continues:
         parts.append("If it fails, the work halts, unless the cause is found and can be held back.")
     elif ring.error_budget and ring.error_budget < size:
@@ -196,7 +214,7 @@ def _applications_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     left = []
     for target in targets:
         for item in target.applications:
-            if not item.why:
+            if item.why in ("", "suspect"):  # a suspect is named with the packages that are held back
                 continue
             reason = f"Reason: {WHY_NOT_UPDATED.get(item.why, item.why)}."
             if item.why == "no_snapshot":
@@ -274,7 +292,10 @@ def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
 
 
 def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
-    return _by_reason("In doubt", [(target.doubt, target.name) for target in targets if target.doubt])
+    shared = Counter(target.doubt for target in targets)
+    # A doubt is a sentence on one target.
+    words = {doubt: f"For each: {doubt}" if number > 1 else doubt for doubt, number in shared.items()}
+    return _by_reason("In doubt", [(words[target.doubt], target.name) for target in targets if target.doubt])
 
 
 def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -283,6 +304,11 @@ def _cautions(targets: Sequence[PlannedTarget]) -> Iterator[str]:
 
 def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     held = [f"{item.name} {item.version} on {one.name}" for one in targets for item in one.held_back]
+    for target in targets:
+        for application in target.applications:
+            if application.why == "suspect":
+                release = f"{application.name} {application.newest}".rstrip()
+                held.append(f"the application {release} on {target.name}")
     if held:
         yield f"Held back after a failure: {join(held)}."
 

@@ -19,7 +19,7 @@ AGES = frozenset(
 KNOWN: dict[str, Column] = {"part": "section", "state": "state", "read": ("at", age), "from": "source", "why": "why"}
 
 
-def show_detail(row: Mapping[str, Any], *, as_json: bool) -> None:
+def show_detail(row: Mapping[str, Any], *, as_json: bool, patching: Mapping[str, Any] | None = None) -> None:
     """Print an object with its usage, its reported details and the quality of each part."""
     if as_json:
         show_one(row, as_json=True)
@@ -29,6 +29,7 @@ def show_detail(row: Mapping[str, Any], *, as_json: bool) -> None:
         FIELD_LABELS.get(key, key): _written(key, value) for key, value in own.items() if not _is_redundant(row, key)
     }
     show_one(fields, as_json=False)
+    _section("Patching", patching or {})
     _section("Usage", _usage(row.get("usage") or {}))
     _reported({key: value for key, value in (row.get("reported") or {}).items() if key not in row})
     _known([{**line, "why": _missing_reason(line)} for line in row.get("known") or []])

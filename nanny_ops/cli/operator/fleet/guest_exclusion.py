@@ -66,11 +66,7 @@ def for_patch(guests: Sequence[dict[str, Any] | None], *, ignores: bool, may_ask
 
     It asks at a terminal unless ``ignores`` is set. Raises Conflict where it cannot ask.
     """
-    lines = []
-    for guest in filter(None, guests):
-        found = (guest.get("upkeep") or {}).get("exclusion")
-        if found:
-            lines.append(f"{guest['name']} {msgspec.convert(found, Exclusion).describe()}.")
+    lines = describe(guests)
     if not lines:
         return {}  # a control plane before 0.5.0 does not know the field
     if not ignores and not (may_ask and sys.stdin.isatty()):
@@ -80,6 +76,16 @@ def for_patch(guests: Sequence[dict[str, Any] | None], *, ignores: bool, may_ask
         typer.echo("Nothing was changed.", err=True)
         raise typer.Exit(exit_codes.FAILED)
     return {"ignore_exclusion": True}
+
+
+def describe(guests: Sequence[dict[str, Any] | None]) -> list[str]:
+    """Return a sentence for each of these rows of the inventory that has an exclusion."""
+    lines = []
+    for guest in filter(None, guests):
+        found = (guest.get("upkeep") or {}).get("exclusion")
+        if found:
+            lines.append(f"{guest['name']} {msgspec.convert(found, Exclusion).describe()}.")
+    return lines
 
 
 def _ids(client: Client, names: Sequence[str]) -> list[str]:

@@ -7,7 +7,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_exclusion
+from nanny_ops.cli.operator.fleet import guest_exclusion, guest_patching
 from nanny_ops.cli.operator.fleet.detail import show_detail
 from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.cli.operator.support.choice import choice
@@ -318,7 +318,9 @@ def _show(
         if resolution:
             show_history(client.usage_history(noun, key, resolution, since, until), as_json=as_json)
         else:
-            show_detail(client.inventory_item(noun, key), as_json=as_json)
+            row = client.inventory_item(noun, key)
+            patching = guest_patching.fields(client, row) if noun == "guests" and not as_json else None
+            show_detail(row, as_json=as_json, patching=patching)
 
 
 def _key(client: Client, noun: InventoryNoun, name: str, names: tuple[str, ...], filters: Mapping[str, str]) -> str:

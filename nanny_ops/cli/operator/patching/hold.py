@@ -41,7 +41,7 @@ class HoldGroup(NounGroup):
         """Take a word that resembles no command for a package."""
         word = args[0]
         if not (word.startswith("-") or word in self.commands or command_hint.for_verb(ctx, args)):
-            ctx.fail(f"To hold a package, write: nanny-ops hold add {printable(shlex.quote(word))} --reason REASON")
+            ctx.fail(command_hint.for_package(ctx, args))
         super().check_command(ctx, args)
 
 
@@ -202,7 +202,7 @@ def remove(exception: Key, where: Where = "") -> None:
     others = [hold for hold in active if hold.package == ended.package]
     if ended.version:
         following = "" if others else f" The next run installs it on {ended.applies_to}."
-        typer.echo(printable(f"{ended.label} is released.{following}"))
+        typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
     else:
         typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
     print_affected_orders(ended, "no longer leaves")

@@ -17,6 +17,7 @@ from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.logic.progress import FOR_PROGRAMS
 from nanny_ops.protocol.patch import Mode
 from nanny_ops.protocol.watch import END
 
@@ -166,13 +167,17 @@ def _follow_output(client: Client, order: str, stream: Literal["stdout", "stderr
         if name == END or data.get("stream") == stream:
             with suppress(NotFound):  # it ended before it printed anything
                 piece = client.output(order, stream, offset)
+                if sys.stdout.isatty() and name != END:  # only a whole line tells whether it is for programs
+                    piece = piece[: piece.rfind(b"\n") + 1]
                 offset += len(piece)
                 _write(piece)
 
 
 def _write(data: bytes) -> None:
+    """Write the exact bytes to a pipe; a terminal does not get the lines that a script prints for programs."""
     if sys.stdout.isatty():
-        sys.stdout.write(printable(data.decode("utf-8", "replace")))
+        lines = data.decode("utf-8", "replace").splitlines(keepends=True)
+        sys.stdout.write(printable("".join(line for line in lines if not line.startswith(FOR_PROGRAMS))))
     else:
         sys.stdout.buffer.write(data)
     sys.stdout.flush()

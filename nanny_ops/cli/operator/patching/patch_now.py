@@ -4,6 +4,7 @@ It starts a rollout of them, since only a rollout reboots where that is required
 """
 
 import uuid
+from contextlib import suppress
 from dataclasses import asdict
 from typing import Annotated, Any
 
@@ -29,6 +30,7 @@ DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the pro
 #: The options that the short help only names.
 MORE = "More"
 CHECKING = "Checking for updates."
+DRY_RUN: dict[str, Any] = {"mode": "dry-run", "protect": "none", "probes": []}
 IgnoreExclusion = Annotated[
     bool, typer.Option("--ignore-exclusion", help="Patch a guest that is left alone, this time.", rich_help_panel=MORE)
 ]
@@ -73,7 +75,6 @@ def now(
     policy: dict[str, Any] = {"security_only": security_only, "exclude": patch_choice.split_values(exclude)}
     policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
     policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
-    policy |= {"mode": "dry-run", "protect": "none", "probes": []} if dry_run else {}
     policy |= patch_choice.included(include_held)
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in patch_choice.split_values(names) or names]
@@ -81,7 +82,7 @@ def now(
         guest_as_package.check(client, policy["exclude"])
         if not dry_run:
             policy |= guest_exclusion.for_patch([one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes)
-        request = _request(found, policy, reboots=not no_reboot)
+        request = _request(found, policy | DRY_RUN if dry_run else policy, reboots=not no_reboot)
         plan = _plan(client, request, len(found))
         if not (dry_run or yes) and (suspects := suspect_prompt.to_leave_out(plan)):
             request = _request(found, policy | {"exclude": [*policy["exclude"], *suspects]}, reboots=not no_reboot)
@@ -94,7 +95,10 @@ def now(
         rollout = client.start_rollout(request, key=str(uuid.uuid4()))
         if fail_on or not no_wait:
             ended = _follow(client, rollout.id, len(found), DOING | {"patch": CHECKING} if dry_run else DOING)
-            raise typer.Exit(_report(client, found, ended, fail_on, as_json=as_json))
+            code = _report(client, found, ended, fail_on, as_json=as_json)
+            if dry_run and not as_json:
+                _say_what_is_left(client, found, policy)
+            raise typer.Exit(code)
     if as_json:
         show_one(asdict(rollout), as_json=True)
     else:
@@ -151,6 +155,17 @@ def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
         lines.append(f"To move the guests away and reboot a node, use 'nanny-ops node patch {target.name}'.")
     print_lines(lines, err=True)
     warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
+
+
+def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, Any]) -> None:
+    """Print after a dry run what the patch itself would leave, since a dry run also lists suspects."""
+    lines = guest_exclusion.describe([target.guest for target in targets])
+    if lines:
+        policy = policy | {"ignore_exclusion": True}
+    with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
+        plan = client.plan_rollout(_request(targets, policy, reboots=False))
+        lines += [*plan_words.left_updates(plan), *suspect_prompt.how_to_install(plan)]
+    print_lines(lines, err=True)
 
 
 def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:

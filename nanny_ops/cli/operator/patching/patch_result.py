@@ -58,7 +58,7 @@ def show_ending(ending: Ending) -> None:
         details += _left(order.report, ending.verdict)
     if order is not None and ending.outcome != Outcome.ROLLED_BACK:
         details += _cautions(order, details)
-        details += _applications_left(order.report or PatchReport())
+        details += _applications_left(order)
     print_lines([f"{ending.label}: {_headline(ending)}."])
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":
@@ -116,13 +116,17 @@ def _has_more_than_packages(order: PatchOperation) -> bool:
     return _has_untried_images(order) or any(item.name not in current for item in report.updaters or ())
 
 
-def _applications_left(report: PatchReport) -> list[str]:
+def _applications_left(order: PatchOperation) -> list[str]:
     """Return a line for each application that was not updated, unless the verdict names it."""
+    report = order.report or PatchReport()
     if report.updater_results:
         quiet = [item for item in report.updater_results if item.why and item.why not in TROUBLE]
         return [item.describe(rolled_back=False) for item in quiet]
     labels = [f"{item.name} {item.version}".rstrip() for item in report.updaters or ()]
-    return [f"Not a package: {first_of(labels, NAMED)}. A patch with --updaters runs its updater."] if labels else []
+    how = "A patch with --updaters runs its updater."
+    if order.run_updaters:
+        how = "Its updater was not started." if order.mode == "apply" else "A dry run starts no updater."
+    return [f"Not a package: {first_of(labels, NAMED)}. {how}"] if labels else []
 
 
 def _has_untried_images(order: PatchOperation) -> bool:

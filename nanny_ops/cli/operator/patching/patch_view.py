@@ -103,7 +103,9 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         ]
         show(rows, IMAGE_COLUMNS, as_json=False, title="Container images")
     if report is not None:
-        _show_evidence(report.evidence)
+        breakage = operation.verdict.breakage if operation.verdict else None
+        quoted = [breakage.line] if breakage else []  # the verdict has it
+        _show_evidence([saved for saved in report.evidence if not quoted or saved.lines() != quoted])
     if operation.differences:
         print()
         show(
@@ -224,6 +226,7 @@ def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) 
         return [item.name if is_explained else f"{item.name}: {item.reason}" for item in found]
 
     shield = report.protection
+    unhealthy = failures(probe for probe in report.probes if probe.healthy is False)
     fields = {
         "protected by": _shield(shield) if shield and shield.kind != "none" else None,
         "not protected": shield.why_not if shield else None,
@@ -233,13 +236,13 @@ def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) 
         "needs a reboot": None if is_rebooted else report.reboot_why or report.reboot_required or None,
         "lost since the patch": None if is_explained else report.changed_services(lost=True),
         "also noticed": report.changed_services(lost=False),
-        "services and ports": "as before" if report.service_changes == [] else None,
+        "services and ports": "as before" if report.service_changes == [] and not unhealthy else None,
         **(report.watch.facts() if report.watch else {}),
         "restarted": report.restarted,
         "to be restarted": None if is_rebooted else report.to_restart(),
         "new files beside": report.conffiles,
         "not refreshed": report.not_refreshed,
-        "unhealthy": failures(probe for probe in report.probes if probe.healthy is False),
+        "unhealthy": unhealthy,
         "failed steps": failures(step for step in report.steps if step.outcome == "failed"),
         "containers": _containers(report),
         "target now": report.left_in,

@@ -54,7 +54,7 @@ def to_run_row(run: ScheduleRun) -> dict[str, Any]:
     return {
         "UTC": between(run.start, run.end),
         "trigger": run.trigger,
-        "state": run.state,
+        "state": f"window {run.state}" if run.state in {"open", "closed"} else run.state,
         "order": run.rollout_id or run.maintenance_id,
         "result": run.summary,
         "reason": run.reason,

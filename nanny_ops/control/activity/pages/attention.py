@@ -50,7 +50,7 @@ class GuestCounts:
         #: Guests with updates of which none is known to be a security update, although some may be.
         self.unrated = sum(entry.updates == "pending" and entry.upkeep.security is None for entry in guests)
         #: The name of each guest that is left alone, with what keeps it current.
-        self.left_alone = [(one.guest.name, one.upkeep.kept_by) for one in guests if one.updates == "left_alone"]
+        self.left_alone = [(_with_end(one), one.upkeep.kept_by) for one in guests if one.updates == "left_alone"]
         self._guests = guests
         #: Guests with security updates, the most affected first.
         self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
@@ -168,10 +168,19 @@ def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
         yield Item("bad", "/console/cves?show=exploited", title, f"{', '.join(cves.exploited)}{more}.")
 
 
+def _with_end(entry: Entry) -> str:
+    """Return the name of a guest that is left alone, with the day on which its exclusion ends."""
+    exclusion = entry.upkeep.exclusion
+    if entry.upkeep.kept_by != "admin" or exclusion is None or exclusion.has_tag or not exclusion.expires_at:
+        return entry.guest.name
+    return f"{entry.guest.name} until {exclusion.expires_at[:10]}"
+
+
 def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
     if cves.unknown:
         title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
-        yield Item("unknown", "/console/cve-targets", title, "There is no current check or feed for them.")
+        detail = "There is no current check or feed for them; 'nanny-ops cve targets' names them."
+        yield Item("unknown", "/console/cve-targets", title, detail)
 
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:

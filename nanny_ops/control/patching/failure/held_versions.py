@@ -16,6 +16,7 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.updater import spelled_out
 
 
 class HeldBack:
@@ -77,4 +78,4 @@ def proof(guilty: Iterable[Version], *, broke_clone: bool) -> str:
 
 def describe(versions: Iterable[Version]) -> str:
     """Return the first few versions with their packages, and the number of the others."""
-    return join_names([f"{name} {short(version)}" for name, version in versions])
+    return join_names([f"{spelled_out(name)} {short(version)}" for name, version in versions])

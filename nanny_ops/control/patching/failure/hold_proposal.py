@@ -10,10 +10,15 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import failure_history, held_suspects
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
-from nanny_ops.control.patching.store import hold_store, offered_store, patch_store
+from nanny_ops.control.patching.store import hold_store, offered_store
+from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_exception import PROPOSED_DAYS, ProposedHold
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
 
 #: How long after a rollback a hold is proposed.
@@ -27,11 +32,24 @@ def find(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
     a user has released it.
     """
     rows = offered_store.rolled_back(tx, teams, now - RECENT)
+    # No row stands for an application or an image, which may have been all that a patch changed.
+    failed = {
+        history.order_id
+        for team_id in teams
+        for history in failure_history.of_team(tx, team_id).values()
+        if history.broken_at >= now - RECENT and _beside_packages(history)
+    }
     found: list[ProposedHold] = []
-    for order in order_store.get_many(tx, {row.order_id for row in rows}).values():
+    for order in order_store.get_many(tx, failed | {row.order_id for row in rows}).values():
         own = [row for row in rows if (row.order_id, row.team_id) == (order.id, order.team_id)]
-        found += _of_order(tx, order, own, now) if own else []
+        if own or (order.id in failed and order.outcome == Outcome.ROLLED_BACK):
+            found += _of_order(tx, order, own, now)
     return sorted(found, key=lambda item: (item.package, item.version, item.team_id))
+
+
+def _beside_packages(history: FailureHistory) -> set[Version]:
+    """Return the suspects of a target that are applications or images, also those that a user has released."""
+    return {version for version in (*history.search.held, *history.released) if not is_for_package_manager(version[0])}
 
 
 def _of_order(
@@ -40,22 +58,23 @@ def _of_order(
     scope, _ = status_update.place(tx, order)
     guest = proxmox_store.known_guest(tx, scope, order.vmid or 0)
     where, holds = guest.name if guest else order.target, hold_store.active(tx, order.team_id, now)
-    pending = {(row.name, row.version) for row in rows if row.target == order.target}
-    changes = patch_store.changes_of(tx, order.id)
+    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order)))
+    pending = {(row.name, row.version) for row in rows if row.target == order.target} | _beside_packages(history)
+    changes = failure_history.tried(tx, order)
     ranking = failure_history.rank(tx, order, changes)
     if ranking.is_guess:  # what the guest has installed since is innocent
         ranking = failure_history.rank(
             tx, order, [change for change in changes if (change.name, change.version) in pending]
         )
-    released = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order))).released
-    suspects = [version for version in ranking.first_to_hold if version in pending and version not in released]
+    suspects = [version for version in ranking.first_to_hold if version in pending and version not in history.released]
     proven = failure_history.proven(tx, order.team_id, suspects)
     for name, version in suspects:
-        waiting = sum((row.name, row.version) == (name, version) for row in rows) - 1
+        waiting = max(0, sum((row.name, row.version) == (name, version) for row in rows) - 1)
         alone = guest if not waiting or (name, version) in proven else None
         held = [hold.package for hold in holds if hold.scope == "fleet" or (alone and hold.object == alone.id)]
-        reason = f"{version} was rolled back on {where}"
-        words = [bare_name(name), *(("--guest", str(alone.vmid)) if alone else ()), "--reason", reason]
+        reason = f"{short(version)} was rolled back on {where}"
+        pattern = bare_name(name) if is_for_package_manager(name) else name
+        words = [pattern, *(("--guest", str(alone.vmid)) if alone else ()), "--reason", reason]
         if not first_match(name, held):
             yield ProposedHold(
                 package=name,
@@ -73,9 +92,10 @@ def _of_order(
 
 def warnings(tx: Tx, team_id: str, terms: PatchTerms, now: datetime) -> dict[tuple[str, str], list[str]]:
     """Return a warning for each target, by agent and target, that a patch would give a version of a proposed hold."""
-    proposals = (
-        {(item.package, item.version): item for item in find(tx, [team_id], now)} if terms.mode == "apply" else {}
-    )
+    rows = offered_store.rolled_back(tx, [team_id], now - RECENT) if terms.mode == "apply" else []
+    if not rows:
+        return {}
+    proposals = {(item.package, item.version): item for item in find(tx, [team_id], now)}
     named: dict[tuple[str, str], dict[str, list[str]]] = {}
     held = {
         (target.agent.id, target.target, suspect.package)
@@ -83,7 +103,7 @@ def warnings(tx: Tx, team_id: str, terms: PatchTerms, now: datetime) -> dict[tup
         for target in suspect.targets.values()
         if target.agent is not None
     }
-    for row in offered_store.rolled_back(tx, [team_id], now - RECENT) if proposals else ():
+    for row in rows:
         if (row.agent_id, row.target, row.name) in held or first_match(row.name, terms.include_held):
             continue
         chosen = (not terms.only or row.name in terms.only) and not first_match(row.name, terms.exclude)

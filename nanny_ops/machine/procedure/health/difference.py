@@ -185,7 +185,7 @@ def _of_page(page: pages.Page, item: Item, before: Look, now: Look) -> Finding |
     how = pages.worsening(item.state, state)
     if pages.has_lost_its_setup(page.url, before, now):
         how = "down"
-        predicate = "now asks for its application to be set up, as if that had lost its data"
+        predicate = "now shows the application's setup page, so its data may be lost"
     elif how:
         predicate = f"gave {pages.describe(item.state)} and now gives {pages.describe(state)}"
     else:

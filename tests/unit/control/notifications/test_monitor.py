@@ -44,7 +44,7 @@ async def test_a_pasted_url_gets_both_signals(monitors: Monitors, path: str) -> 
 
 @pytest.mark.parametrize("path", ["", "/", f"/checks/{UUID}/details/", "/dashboard/7"])
 def test_a_page_of_a_monitor_is_refused(path: str) -> None:
-    with pytest.raises(ValidationFailed, match="page of the monitor"):
+    with pytest.raises(ValidationFailed, match="address of a page"):
         monitor.check_url(f"http://127.0.0.1{path}")
 
 

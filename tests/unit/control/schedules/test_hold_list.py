@@ -130,7 +130,8 @@ def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: Te
     held.guests["shop"].broken_by.clear()
     with pytest.raises(NotFound, match="a package held there: cart"):
         raise cli("hold", "remove", "shop").exception
-    assert cli("hold", "remove", "cart").stdout == "cart 2 is released. The next run installs it on shop.\n"
+    released = cli("hold", "remove", "cart").stdout
+    assert released == "cart 2 is released. The next run installs it on shop. It is suspected of having broken shop.\n"
     assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 0)
     next_night(held)
     assert (held.pending(), held.guests["shop"].restarts[-1]) == ({}, [SERVICE])

@@ -18,7 +18,7 @@ import pytest
 from fastapi.testclient import TestClient
 from sqlalchemy import delete
 
-from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
+from nanny_ops.cli.operator.fleet import guest_exclusion, proxmox, status, updates
 from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now
 from nanny_ops.cli.operator.rollouts import rollout
@@ -26,6 +26,7 @@ from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
+from nanny_ops.control.rollouts import canary
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.form_fields import fields_of, press
 from tests.support.typed_command import said
@@ -217,7 +218,7 @@ def terminal(lab: Homelab, order_command: object, monkeypatch: pytest.MonkeyPatc
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (guest_exclusion, status, updates, report, patch_now, schedule, hold, rollout, short_id):
+    for module in (guest_exclusion, proxmox, status, updates, report, patch_now, schedule, hold, rollout, short_id):
         monkeypatch.setattr(module, "connect", order.connect)
     return Terminal()
 
@@ -231,6 +232,10 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
     said("guest exclude mail --reason 'the vendor updates it'")
     assert "the vendor updates it" in said("updates")
+    assert "the vendor updates it" in said("guest show mail")
+    assert "Left alone at present: mail" in terminal.report()
+    assert "On hold as you chose" not in terminal.report()
+    assert "See why" not in terminal.report()
     assert_all_agree(lab, terminal, WITHOUT_MAIL)
 
     assert "No longer patched: dns." in said("schedule change week --exclude-vmid 101")
@@ -252,6 +257,8 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     assert SUSPECT in said("patch shop --yes")
     assert lab.guests["shop"].has == {"libssl": 3, "cart": 1}
     assert "still lacks" not in terminal.report()
+    assert "Patched since: shop." in terminal.report()
+    assert f"(held back: {SUSPECT})" in said("report")
     assert "shop" not in said("rollout list")
     assert '"shop"' in said("rollout list --json")
     lab.publish_fix()
@@ -259,11 +266,29 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
 
     lab.guests["shop"].broken_by.clear()  # the admin has mended its configuration
     said("hold remove cart")
+    assert "In doubt: shop." in said("schedule preview week")
     assert_all_agree(lab, terminal, RELEASED)
 
     assert_night(lab, terminal, RELEASED)
     terminal.assert_preview(A_WEEK_LATER)
     terminal.assert_status(A_WEEK_LATER)
+
+
+def test_an_idle_canary_does_not_deny_the_updates_of_a_guest_in_doubt(lab: Homelab, terminal: Terminal) -> None:
+    said("schedule add week sat 03:00")
+    lab.sleep_through(FIRST_NIGHT)
+    preview = said("schedule preview week")
+    assert canary.NO_FIT in preview
+    assert "An update that no canary got is installed" in preview
+
+
+def test_the_end_of_an_exclusion_is_shown(lab: Homelab, terminal: Terminal) -> None:
+    said("schedule add week sat 03:00")
+    said("guest exclude mail --until 2026-02-02")
+    assert "mail until 2026-02-02" in said("status")
+    assert "until 2026-02-02" in said("schedule preview week")
+    said("schedule skip week")
+    assert "Take care: mail. The exclusion ends" in said("schedule preview week")
 
 
 def test_the_second_week_in_the_console(lab: Homelab, console: TestClient) -> None:

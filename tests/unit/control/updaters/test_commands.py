@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -14,8 +15,9 @@ from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now, patch_wait
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
+from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from tests.fakes import simulated_fleet
-from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.fakes.simulated_fleet import Job, SimulatedFleet
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
 from tests.unit.control.applications.test_commands import app, check, roll_out, run, words
@@ -111,6 +113,34 @@ def test_a_patch_by_hand_leaves_a_release_that_a_schedule_holds(site: Site) -> N
     site.bad = ""
     run("nanny-ops patch shop --updaters --yes --include-held app:notes")
     assert site.runs == {"shop": "1.1"}
+
+
+def test_a_rollback_for_an_application_blames_none_of_its_packages(
+    site: Site, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def with_a_package(job: Job) -> ResultMetadata:
+        library = PackageChange(name="libssl", old_version="1", version="2")
+        return replace(site.result(job), package_list=[library])
+
+    monkeypatch.setattr(simulated_fleet, "_patch_result", with_a_package)
+    site.bad = "1.1"
+    check(site)
+    site.ask()
+    failed = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
+    assert "Suspect: the application notes 1.1" in failed.stdout
+    (proposal,) = fleet.get("/api/package-exceptions/proposals").json()["items"]
+    assert proposal["command"].startswith("nanny-ops hold add app:notes --guest 110")
+    run("nanny-ops schedule add weekly thu 02:00 --updaters")
+    assert fleet.get("/api/package-exceptions/proposals?suspects=false").json()["total"] == 0
+    assert "hold proposals" not in words("nanny-ops report")
+    checked = words("nanny-ops patch shop --updaters --dry-run")
+    assert "A patch with --updaters" not in checked
+    assert "--include-held app:notes" in checked
+
+
+def test_a_request_says_which_ids_and_fields_it_takes(fleet: TestClient) -> None:
+    assert "lists the ids" in fleet.get("/api/proxmox/guests/101").text
+    assert "reason, expires_at" in fleet.put("/api/proxmox/guests/101/exclusion", json={"until": "2030-01-01"}).text
 
 
 def test_the_list_of_orders_marks_a_dry_run(site: Site) -> None:

@@ -115,7 +115,8 @@ def test_a_release_that_was_rolled_back_waits_for_its_successor(site: Site) -> N
     site.bad = "1.1"
     site.check()
     site.patch(after_failure="continue")
-    assert "Applications left: notes on db" in " ".join(plan_words.describe(plan_of(site, after_failure="continue")))
+    described = " ".join(plan_words.describe(plan_of(site, after_failure="continue")))
+    assert "Held back after a failure: the application notes 1.1 on db" in described
     site.patch(after_failure="continue")
     assert site.started == ["db"]
     site.newest = "1.2"
