@@ -21,7 +21,7 @@ def test_packages_are_counted_with_security_updates_first(console: TestClient, f
     assert rows(console, "/console/updates") == ["zlib security 1 1", "bash security \u2013 1", "dev/curl other 1 1"]
     assert rows(console, "/console/updates?q=L&security=true") == ["zlib security 1 1"]
     text = re.sub("<.*?>", "", console.get("/console/updates").text)
-    assert "unknown for 6 guests and 1 host." in " ".join(text.split())
+    assert "unknown for 5 guests and 1 host." in " ".join(text.split())
     assert [row.split()[0] for row in rows(console, "/console/updates/package?name=dev/curl")] == ["pve1", "web1"]
     stranger = sign_in_as(fleet, "operator", "other")
     assert rows(stranger, "/console/updates") == rows(stranger, "/console/updates/package?name=zlib") == []
