@@ -6,7 +6,8 @@ import re
 import uuid
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import Any
+from types import NoneType
+from typing import Any, get_args
 
 import structlog
 from fastapi import APIRouter, FastAPI, Request
@@ -162,7 +163,11 @@ async def _invalid(request: Request, error: Exception) -> JSONResponse:
 def _body_fields(request: Request) -> list[str]:
     """Return the names of the fields in the body of a request; none if its route takes several kinds of bodies."""
     body = getattr(request.scope.get("route"), "body_field", None)
-    record = body.field_info.annotation if body else None
+    annotation = body.field_info.annotation if body else None
+    records = [one for one in get_args(annotation) or [annotation] if one is not NoneType]  # a body may be optional
+    if len(records) != 1:
+        return []
+    record = records[0]
     if dataclasses.is_dataclass(record):
         return [field.name for field in dataclasses.fields(record)]
     return list(getattr(record, "model_fields", ()))
