@@ -32,7 +32,7 @@ def parse_stamp(text: str) -> datetime:
         instant = datetime.fromisoformat(text)
         return instant.replace(tzinfo=UTC) if instant.tzinfo is None else instant.astimezone(UTC)
     except (ValueError, OverflowError) as error:
-        raise ValidationFailed(f"'{text}' is not an ISO 8601 instant such as 2026-01-31T02:00:00Z.") from error
+        raise ValidationFailed(f"'{text}' is not an ISO 8601 instant, as 2027-01-31 or 2027-01-31T02:00Z.") from error
 
 
 def parse_reported(text: str) -> datetime | None:

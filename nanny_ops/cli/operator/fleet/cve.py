@@ -14,11 +14,12 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
+from nanny_ops.cli.operator.support.hints import vocabulary
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, printable, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import join_first
 from nanny_ops.client import Client
-from nanny_ops.errors import NotFound, SettingsError
+from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.cve import STATE_WORDS, Coverage, CveFinding, Severity, normalize
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -121,6 +122,11 @@ def show_cve(
     as_json: AsJson = False,
 ) -> None:
     """Show a CVE, and its state on hosts and guests."""
+    if not vocabulary.is_like_cve(cve):
+        raise ValidationFailed(
+            f"{cve[:64]!r} is not the id of a CVE, such as CVE-2024-6387. For the CVEs of a guest, run "
+            "'nanny-ops cve list --guest GUEST'; for those of a package, 'nanny-ops cve list --package PACKAGE'."
+        )
     with connect() as client:
         found = client.cve(normalize(cve))
         wanted = ALL if every else sum(found.targets.values()) - found.shown_targets.get("not_affected", 0)

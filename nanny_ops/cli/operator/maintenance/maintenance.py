@@ -33,6 +33,10 @@ PATCH_OPTIONS = (
 class RunByDefault(NounGroup):
     """Treats ``node patch pve1`` as ``node patch run pve1``."""
 
+    def implied_verb(self, _args: list[str]) -> str:
+        """Return the verb of a line that begins with none."""
+        return "run"
+
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Insert the command where none is named."""
         named = not args or args[0] in self.commands or args[0] in {"-h", *ctx.help_option_names}

@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import lost_exclusion, schedule_help, schedule_option, schedule_view
+from nanny_ops.cli.operator.support import time_of_day
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
@@ -211,6 +212,7 @@ def change(
         stored = client.schedule(schedule)
         guest_as_package.check(client, patch_choice.split_values(given["exclude"]), is_selection=True)
         old = asdict(stored)
+        time = time and time_of_day.moved(old["time"] or "", time)
         request = {field.name: old[field.name] for field in fields(ScheduleRequest)}
         request |= _without_none(name=rename, description=description, offline=offline)
         request["maintenance"] = schedule_option.to_maintenance(old["maintenance"], typed, reset)

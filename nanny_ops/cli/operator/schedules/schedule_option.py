@@ -6,6 +6,7 @@ from typing import Any
 
 from nanny_ops.cli.operator.rollouts.rollout_terms import LEFT_OUT, Terms, to_terms
 from nanny_ops.cli.operator.support.duration import parse_duration
+from nanny_ops.cli.operator.support.time_of_day import with_24_hours
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 
@@ -21,7 +22,7 @@ _WEEKDAYS = re.compile(rf"{_DAY}(?:(?:\.\.|[-,]){_DAY})*", re.IGNORECASE)
 
 def name_and_time(first: str, rest: Sequence[str]) -> tuple[str, str]:
     """Split the arguments of ``schedule add``. In ``sat 02:00`` the weekday is no name, or it would run every day."""
-    time = " ".join(rest).strip()
+    time = with_24_hours(" ".join(rest).strip())
     is_time = _WEEKDAYS.fullmatch(first) and not time[:1].isalpha() if time else re.search(r"[0-9]:[0-9]|\*|^@", first)
     return (DEFAULT_NAME, f"{first} {time}".strip()) if is_time else (first, time)
 
@@ -32,7 +33,7 @@ def new_time(words: Sequence[str], option: str | None) -> str | None:
     if not text:
         return option
     # Proxmox VE's syntax would read a stray number, as in '--exclude-vmid 101 5', as a minute of each hour.
-    if option or not (re.search(r"[:*@]|^(dai|week|month)ly$", text) or _WEEKDAYS.fullmatch(text)):
+    if option or not (re.search(r"[:*@]|^(dai|week|month)ly$", with_24_hours(text)) or _WEEKDAYS.fullmatch(text)):
         raise SettingsError(
             f"'{text}' was not understood. Give one time, as in 'nanny-ops schedule change NAME sun 03:00', and "
             "separate the values of an option by commas."

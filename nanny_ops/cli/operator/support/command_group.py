@@ -10,11 +10,11 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import repetition
+from nanny_ops.cli.operator.support import ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
-from nanny_ops.cli.terminal.table import VIEW, View
+from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound
 
 #: Lines of a default terminal; groups of options that do not fit are listed by name only.
@@ -87,8 +87,7 @@ class NounGroup(TyperGroup):
         if first in verbs or first in self.commands or first in typed_line.options_of(self.get_params(ctx)):
             return
         if first.startswith("-"):
-            example = typed_line.quoted(*typed_line.path_of(ctx), "list" if "list" in verbs else "COMMAND", *args)
-            ctx.fail(f"Options follow a command, as in {example}. The commands are: {', '.join(verbs)}.")
+            ctx.fail(f"Options follow a command. {command_hint.for_options(ctx, args)}")
         hint = command_hint.for_verb(ctx, args) or command_hint.other_verbs(ctx, args)
         ctx.fail(f"No such command '{typed_line.shown(first)}'. {hint}")
 
@@ -108,20 +107,19 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
     """
 
     class DefaultVerb(NounGroup):
+        def implied_verb(self, args: list[str]) -> str:
+            """Return the verb of a line that begins with none."""
+            is_argument = bool(args) and re.match(f"(?!-){argument}", args[0])
+            return before_argument if before_argument and is_argument else verb
+
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
             is_for_group = args[0] in {"--help", "-h", *self.commands} if args else self.no_args_is_help
             if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
                 return super().parse_args(ctx, args)
-            is_argument = bool(args) and re.match(f"(?!-){argument}", args[0])
-            chosen = before_argument if before_argument and is_argument else verb
+            chosen = self.implied_verb(args)
             if args and not ctx.resilient_parsing and not typed_line.arguments_of(self.commands[chosen].params):
-                self._check_verb(ctx, args)
+                _check_verb(ctx, args)
             return super().parse_args(ctx, [chosen, *args])
-
-        def _check_verb(self, ctx: Any, args: list[str]) -> None:
-            """Fail with a hint for a first word that resembles a verb, where it cannot be a name."""
-            if not args[0].startswith("-") and (hint := command_hint.for_verb(ctx, args)):
-                ctx.fail(f"No such command '{typed_line.shown(args[0])}'. {hint}")
 
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the options of the verb that may be left out, and then the commands.
@@ -146,6 +144,12 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
                 super().format_help(ctx, formatter)
 
     return DefaultVerb
+
+
+def _check_verb(ctx: Any, args: list[str]) -> None:
+    """Fail with a hint for a first word that resembles a verb, where it cannot be a name."""
+    if not args[0].startswith("-") and (hint := command_hint.for_verb(ctx, args)):
+        ctx.fail(f"No such command '{typed_line.shown(args[0])}'. {hint}")
 
 
 class NounCommand(TyperCommand):
@@ -175,12 +179,14 @@ class NounCommand(TyperCommand):
             return super().parse_args(ctx, args)
         args = self._with_habits(ctx, args)
         line = typed_line.read(self.get_params(ctx), args)
-        if refusal := option_hint.option_refusal(ctx, line):
+        if refusal := option_hint.option_refusal(ctx, line, args):
             ctx.fail(refusal)
         repetition.check_options(self, ctx, args)
-        if refusal := option_hint.argument_refusal(ctx, line):
+        if refusal := option_hint.argument_refusal(ctx, line, args):
             ctx.fail(refusal)
         ctx.meta[ARGUMENTS] = line.arguments
+        options = typed_line.options_of(self.get_params(ctx))
+        warn(*ignored_option.warnings(typed_line.path_of(ctx), {options[name].opts[0] for name in line.options}))
         return super().parse_args(ctx, args)
 
     def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:

@@ -62,5 +62,7 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
             raise SettingsError(f"There is no guest, host or command '{name}'. {hint}")
     missing = f"There is no guest or host '{name}'"
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
+        if ctx.params.get("dry_run"):
+            raise NotFound(f"{missing}. 'nanny-ops updates' shows what is pending on all guests.")
         raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops rollout start --all --careful --watch'.")
     raise NotFound(missing + (f".{near}" if (near := suggestion(name, names)) else f"; {LISTS}."))

@@ -273,7 +273,7 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
         ("patch shop n1", SettingsError, "Name several guests, or one host."),
         ("patch far", Conflict, "pve3"),
         ("patch lsit", SettingsError, "Did you mean 'nanny-ops patch list'?"),
-        ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel'?"),
+        ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel ORDER'?"),
     ],
 )
 def test_unknown_or_unusable_target_is_rejected(line: str, kind: type[Exception], said: str) -> None:

@@ -3,23 +3,52 @@
 from collections.abc import Sequence
 from typing import Any
 
-from nanny_ops.cli.operator.support.hints import vocabulary
-from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted
+from nanny_ops.cli.operator.support.hints import everyday_task, suggestion, vocabulary
+from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted, shown
 
 #: The nouns whose verbs may be commands of their own, as in ``guest reboot web1``.
 MACHINES = frozenset({"guest", "node", "updates", "package", "cve"})
 #: The nouns that a first argument follows directly, without a verb.
 TAKE_A_TARGET = frozenset({"patch", "reboot", "investigate"})
+#: Programs whose name people type out of habit, before words that mean the same here.
+OTHER_PROGRAMS = frozenset({"sudo", "apt", "apt-get", "apt-mark", "pct", "qm", "systemctl", "git", PROGRAM})
 #: Verbs that stay with their noun, although they also stand for commands of their own.
 READING = frozenset({"list", "ls", "show", "info", "describe", "status", "search", "find"})
 
 
 def for_noun(root: Any, words: Sequence[str]) -> str:
     """Return a hint for a line whose first word is no command; ``root`` is the context of the program."""
-    meant = _meant(root, words)
-    if meant:
-        return _did_you_mean(meant)
+    if advice := _elsewhere(root, words):
+        return advice
+    own = words[1:] if words[0] in OTHER_PROGRAMS and words[1:] else words
+    if hint := _hint(root, _meant(root, own), everyday_task.find(words)):
+        return hint
     return f"'{PROGRAM} --help' lists the commands. If it is a guest, try {quoted('guest', 'show', words[0])}."
+
+
+def _elsewhere(root: Any, words: Sequence[str]) -> str:
+    """Return the advice for a verb that a noun lacks, if the noun has another name or comes second."""
+    nouns = root.command.list_commands(root)
+    for noun, verb in (words[:2], words[1::-1]) if words[1:] else ():
+        if advice := vocabulary.ELSEWHERE.get((vocabulary.noun_for(noun, nouns), verb)):
+            return advice
+    return ""
+
+
+def _hint(root: Any, meant: Sequence[str], task: everyday_task.Task | None) -> str:
+    """Return the corrected line if it is sure; else the examples of the task, or the usage of the meant command."""
+    if list(meant) == ["patch", "all"]:
+        meant = ["rollout", "start", "--all", "--careful", "--watch"]
+    line = suggestion.checked(root, meant)
+    if line and (task is None or task.is_done_by(line)):
+        return f"Did you mean {quoted(*line)}?"
+    if task is not None:
+        return task.advice()
+    if call := suggestion.resolve(root, meant):
+        return suggestion.usage(call.path, call.command)
+    if meant and (verbs := _verbs(root, meant[0])):
+        return f"The commands of {quoted(meant[0])} are: {', '.join(verbs)}."
+    return ""
 
 
 def _meant(root: Any, words: Sequence[str]) -> list[str]:
@@ -38,8 +67,14 @@ def _meant(root: Any, words: Sequence[str]) -> list[str]:
     if second in TAKE_A_TARGET and first not in vocabulary.VERBS:  # 'web1 patch'
         return [second, first, *rest[1:]]
     if second and first in vocabulary.VERBS:
-        return [second] if _verbs(root, second) == [] else [second, "--help"]
-    if noun := vocabulary.nearest(first, nouns, cutoff=0.7):
+        return [second]
+    return _respelt(root, first, rest)
+
+
+def _respelt(root: Any, first: str, rest: Sequence[str]) -> list[str]:
+    if everyday_task.is_task_word(first):  # a word of its own, and no misspelling of another
+        return []
+    if noun := vocabulary.nearest(first, root.command.list_commands(root), cutoff=0.7):
         return _completed(root, noun, rest)
     if near := vocabulary.nearest(first, vocabulary.COMMANDS):
         return _with_target(root, vocabulary.COMMANDS[near], rest)
@@ -53,14 +88,19 @@ def _completed(root: Any, noun: str, rest: Sequence[str]) -> list[str]:
         return [noun, "list", *rest] if "list" in verbs else [noun, *rest]
     if verb := vocabulary.verb_for(rest[0], verbs):
         return [noun, verb, *rest[1:]]
+    if noun == "hold":  # 'pin nginx'
+        return [noun, "add", *rest]
+    if noun in {"cve", "snapshot", "image"} and not vocabulary.is_like_cve(rest[0]):
+        return _with_target(root, (noun, "list"), rest)
     return [noun, *rest]
 
 
 def _with_target(root: Any, command: Sequence[str], rest: Sequence[str]) -> list[str]:
     """Return a command with what follows it, or with the name of the argument that it needs."""
-    found = root.command.get_command(root, command[0])
-    verbs = getattr(found, "commands", {})
-    found = verbs.get(command[1] if len(command) > 1 else "now", found)
+    call = suggestion.resolve(root, command)
+    if call is None:
+        return [*command, *rest]
+    found = call.command
     needed = [argument for argument in arguments_of(found.params) if argument.required]
     if needed and not rest:
         return [*command, "NAME" if command[0] in {"hold", "schedule", "package"} else "GUEST"]
@@ -81,21 +121,50 @@ def _verbs(root: Any, noun: str) -> list[str]:
 def for_verb(ctx: Any, words: Sequence[str]) -> str:
     """Return a hint for words that begin with no verb of the noun of a context; empty if they resemble none."""
     path = path_of(ctx)
+    if advice := vocabulary.ELSEWHERE.get((" ".join(path), words[0].lower())):
+        return advice
+    meant = _meant_verb(ctx, words)
+    task = everyday_task.beyond(path, words)
+    if meant and task is None and not suggestion.checked(ctx.find_root(), meant):
+        task = everyday_task.find(meant) if meant != ["patch", "all"] else None
+    return _hint(ctx.find_root(), meant, task)
+
+
+def _meant_verb(ctx: Any, words: Sequence[str]) -> list[str]:
+    path = path_of(ctx)
     verbs = ctx.command.list_commands(ctx)
     first, *rest = words
-    if advice := vocabulary.ELSEWHERE.get((" ".join(path), first.lower())):
-        return advice
     if meant := _without_filler(ctx, first, rest) or _as_option(ctx, first, rest) or _as_own_command(ctx, first, rest):
-        return _did_you_mean(meant)
+        return meant
     if verb := vocabulary.verb_for(first, verbs):
         if verb == "show" and not rest and "list" in verbs:
             verb = "list"
-        return _did_you_mean([*path, verb, *rest])
+        if verb == "list":
+            return _with_target(ctx.find_root(), [*path, verb], rest)
+        return [*path, verb, *rest]
     if rest and (verb := vocabulary.verb_for(rest[0], verbs)):  # 'schedule demo pause'
-        return _did_you_mean([*path, verb, first, *rest[1:]])
-    if rest and (meant := _as_own_command(ctx, rest[0], [first, *rest[1:]])):  # 'guest web1 reboot'
-        return _did_you_mean(meant)
-    return ""
+        return [*path, verb, first, *rest[1:]]
+    return _as_own_command(ctx, rest[0], [first, *rest[1:]]) if rest else []  # 'guest web1 reboot'
+
+
+def for_package(ctx: Any, words: Sequence[str]) -> str:
+    """Return a hint for ``hold nginx``. It keeps the options, since without them the hold would be for all guests."""
+    line = suggestion.checked(ctx.find_root(), ["hold", "add", *words])
+    if not line:
+        line = ["hold", "add", words[0], "--guest", "GUEST", "--reason", "REASON"]
+    alone = quoted("guest", "exclude", "GUEST")
+    return f"To hold a package, write: {PROGRAM} {shown(*line)}\nTo leave a whole guest alone: {alone}"
+
+
+def for_options(ctx: Any, words: Sequence[str]) -> str:
+    """Return a hint for options in the place of a verb of the noun of a context."""
+    verbs = ctx.command.list_commands(ctx)
+    named = words[0].lstrip("-")  # 'schedule --list'
+    meant = [named, *words[1:]] if named in verbs else ["list", *words]
+    if line := suggestion.checked(ctx.find_root(), [*path_of(ctx), *meant]):
+        return f"Did you mean {quoted(*line)}?"
+    task = everyday_task.find([*path_of(ctx), *words])
+    return f"The commands are: {', '.join(verbs)}.{task.advice() if task else ''}"
 
 
 def other_verbs(ctx: Any, words: Sequence[str]) -> str:
@@ -103,8 +172,9 @@ def other_verbs(ctx: Any, words: Sequence[str]) -> str:
     verbs = ctx.command.list_commands(ctx)
     listed = f"The commands are: {', '.join(verbs)}."
     verb = next((verb for verb in ("show", "find") if verb in verbs), "")
-    if not verb or words[0].lower() in vocabulary.VERBS:
-        return listed
+    if not verb or words[1:] or words[0].lower() in vocabulary.VERBS:
+        task = everyday_task.find([*path_of(ctx), *words])
+        return listed + (task.advice() if task else "")
     if "list" in verbs and "--guest" in options_of(ctx.command.commands["list"].params):
         return f"{listed} If that is a guest, try {quoted(*path_of(ctx), 'list', '--guest', words[0])}."
     return f"{listed} If that is a name, try {quoted(*path_of(ctx), verb, words[0])}."
@@ -139,6 +209,8 @@ def _as_own_command(ctx: Any, word: str, rest: Sequence[str]) -> list[str]:
     if root is ctx or word in READING:
         return []
     noun = ctx.info_name
+    if noun == "cve" and vocabulary.translated(word, vocabulary.VERBS, ctx.command.commands):
+        return []
     command = vocabulary.COMMANDS.get("upgrade" if word == "update" and noun != "cve" else word, ())
     if noun not in MACHINES:
         is_rollback = noun == "patch" and command[-1:] == ("rollback",)
@@ -151,9 +223,3 @@ def _as_own_command(ctx: Any, word: str, rest: Sequence[str]) -> list[str]:
     if other not in TAKE_A_TARGET and "list" in _verbs(root, other):
         return _with_target(root, (other, "list"), rest)
     return _with_target(root, (other,), rest)
-
-
-def _did_you_mean(words: Sequence[str]) -> str:
-    if list(words) == ["patch", "all"]:
-        words = ["rollout", "start", "--all", "--careful", "--watch"]
-    return f"Did you mean {quoted(*words)}?"

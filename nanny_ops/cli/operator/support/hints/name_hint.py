@@ -6,7 +6,7 @@ from typing import Any
 
 from nanny_ops.cli.operator.support import completion
 from nanny_ops.cli.operator.support.completion import Source
-from nanny_ops.cli.operator.support.hints import command_hint
+from nanny_ops.cli.operator.support.hints import command_hint, everyday_task
 from nanny_ops.cli.operator.support.hints.typed_line import path_of, quoted, shown
 
 #: Filters by a field of guests, which no list has for itself.
@@ -14,6 +14,8 @@ GUEST_FIELDS = {
     "--tag": Source(completion.GUEST.path, ("tags",)),
     "--pool": Source(completion.GUEST.path, ("pool",)),
 }
+#: Commands whose argument is often a guest or a word of the wish, as in ``schedule skip web1`` or ``report today``.
+EASILY_MISREAD = (["schedule", "skip"], ["schedule", "pause"], ["report"])
 
 
 def with_hint(ctx: Any, message: str) -> str:
@@ -22,6 +24,9 @@ def with_hint(ctx: Any, message: str) -> str:
         return message if hint in message else f"{message} {hint}"
     if path_of(ctx) == ["node", "patch", "run"] and (hint := command_hint.for_verb(ctx.parent, ctx.params["nodes"])):
         return f"{message} {hint}"  # 'run' may be left out, so another verb arrives as a node
+    if path_of(ctx) in EASILY_MISREAD:
+        task = everyday_task.find([*path_of(ctx), *map(str, ctx.params.values())])
+        return message + (task.advice() if task else "")
     commands = getattr(ctx.parent.command, "commands", {}) if ctx.parent else {}
     if "list" not in commands or "'nanny-ops " in message:  # one command to try is enough
         return message
@@ -33,7 +38,7 @@ def similar(ctx: Any) -> str:
     for param in ctx.command.params:
         given = ctx.params.get(param.name)
         for typed in given if isinstance(given, list | tuple) else [given]:
-            if not isinstance(typed, str) or not typed or typed.isdecimal():
+            if not isinstance(typed, str) or typed in {"", "all"} or typed.isdecimal():
                 continue
             known = {name.lower(): name for source in _sources(ctx, param) for name in _names(source)}
             near = difflib.get_close_matches(typed.lower(), known, n=1)

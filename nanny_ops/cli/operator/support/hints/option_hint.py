@@ -1,14 +1,24 @@
 """What is wrong with the options and arguments of a command, and what to type instead."""
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
-from nanny_ops.cli.operator.support.hints import command_hint, vocabulary
-from nanny_ops.cli.operator.support.hints.typed_line import TypedLine, arguments_of, options_of, path_of, quoted, shown
-from nanny_ops.cli.terminal.value_format import join_first
+from nanny_ops.cli.operator.support.hints import command_hint, everyday_task, suggestion, vocabulary
+from nanny_ops.cli.operator.support.hints.typed_line import (
+    TypedLine,
+    arguments_of,
+    label_of,
+    options_of,
+    path_of,
+    quoted,
+    shown,
+)
 
-#: Maximum number of options in a hint.
-MAX_LISTED = 10
+#: The options that take a date.
+DATES = frozenset({"--until", "--since", "--expires-at"})
+#: Words that tell a sentence from a list of guests or packages.
+PROSE = frozenset({"it", "is", "the", "a", "because", "breaks", "broke", "broken", "bug", "not", "wait", "we", "too"})
 #: Options that people put before what a command takes as its argument.
 NAMING = frozenset({"--guest", "--vmid", "--vm", "--ct", "--id", "--name", "--node", "--package", "--target"})
 #: The options that a word too many may be the value of, the most likely first.
@@ -29,6 +39,10 @@ MISPLACED = {
         **dict.fromkeys(("--all", "--tag"), "Patch a selection with 'nanny-ops rollout start --careful'."),
     },
     "patch run": {ARGUMENT: "Name a guest with --guest, or leave out 'run', as in 'nanny-ops patch 101'."},
+    "report": dict.fromkeys(
+        ("--last", "--count", "--tail", "-n", "--all", "--previous"),
+        "'nanny-ops report --list' lists the reports, and 'nanny-ops report ID' shows one; --last-run is the last run.",
+    ),
     "rollout start": _BY_NUMBER,
     "rollout plan": _BY_NUMBER,
     "notification add": {ANY_OPTION: _BY_URL, "--url": _BY_URL},
@@ -45,14 +59,14 @@ MISPLACED = {
 }
 
 
-def option_refusal(ctx: Any, line: TypedLine) -> str:
+def option_refusal(ctx: Any, line: TypedLine, words: Sequence[str]) -> str:
     """Return the refusal of an option that is unknown or lacks its value, with a hint; else empty."""
     options = options_of(ctx.command.get_params(ctx))
     if line.unknown:
-        return f"No such option: {shown(line.unknown)}. {_for_option(ctx, line.unknown, options)}"
+        return f"No such option: {shown(line.unknown)}. {_for_option(ctx, line.unknown, options, words)}"
     # A value may look like an option; only a word too many shows that the value was forgotten.
     if name := line.without_value or (line.before_option if _extra(ctx, line) else ""):
-        return f"The option {name} needs a value. {options[name].help or ''}".rstrip()
+        return f"The option {name} needs a value. {_about(name, options[name])}".rstrip()
     return ""
 
 
@@ -63,7 +77,7 @@ def _extra(ctx: Any, line: TypedLine) -> list[str]:
     return line.arguments[len(arguments) :]
 
 
-def argument_refusal(ctx: Any, line: TypedLine) -> str:
+def argument_refusal(ctx: Any, line: TypedLine, words: Sequence[str]) -> str:
     """Return the refusal of a word too many, or of a line without what is required, with a hint; else empty."""
     if any(name.startswith("--help") or name.endswith("-completion") for name in line.options):
         return ""
@@ -74,19 +88,21 @@ def argument_refusal(ctx: Any, line: TypedLine) -> str:
     typed = [options[name] for name in line.options]
     missing = [param for param in params if param.required and param.param_type_name == "option" and param not in typed]
     if extra:
-        return f"This command does not take '{shown(*extra)}'. {_for_argument(ctx, line, extra, missing)}"
+        return f"This command does not take '{shown(*extra)}'. {_for_argument(ctx, line, words, missing)}"
     needed = [argument for argument in arguments if argument.required]
     if len(line.arguments) < len(needed):
-        return _for_missing_argument(ctx, needed[len(line.arguments)])
+        return _for_missing_argument(ctx, needed[len(line.arguments)], words)
     if missing:
-        return f"Missing option '{missing[0].opts[0]}'. {missing[0].help or ''}".rstrip()
+        said = f"Missing option '{missing[0].opts[0]}'. {missing[0].help or ''}".rstrip()
+        whole = suggestion.checked(ctx.find_root(), [*path_of(ctx), *words])
+        return f"{said} Write {quoted(*whole)}." if whole else said
     return ""
 
 
 def before_command(root: Any, name: str) -> str:
     """Return the refusal of an option before the command that the program itself does not have."""
     meant = vocabulary.nearest(name, options_of(root.command.get_params(root)))
-    hint = f"Did you mean {meant}?" if meant else f"Put it after the command, as in {quoted('COMMAND', name)}."
+    hint = f"Did you mean {meant}?" if meant else "Put it after the command; 'nanny-ops --help' lists the commands."
     return f"No such option: {shown(name)}. {hint}"
 
 
@@ -94,11 +110,11 @@ def _advice(ctx: Any, word: str) -> str:
     return MISPLACED.get(" ".join(path_of(ctx)), {}).get(word, "")
 
 
-def _for_option(ctx: Any, name: str, options: dict[str, Any]) -> str:
+def _for_option(ctx: Any, name: str, options: dict[str, Any], words: Sequence[str]) -> str:
     if advice := _advice(ctx, name):
         return advice
     root = ctx.find_root()
-    if name == "--version":
+    if name == "--version" and len(words) == 1:
         return f"{quoted(name)} prints the version."
     if root is not ctx and name in options_of(root.command.params):
         return f"It goes before the command, as in 'nanny-ops {name} ...'."
@@ -107,48 +123,78 @@ def _for_option(ctx: Any, name: str, options: dict[str, Any]) -> str:
     if (opposite := f"--no-{name.lstrip('-')}") in options:
         return f"That is the default, so leave it out; {opposite} switches it off."
     visible = [known for known, option in options.items() if not option.hidden]
-    if meant := vocabulary.translated(name, vocabulary.OPTIONS, visible) or vocabulary.nearest(name, visible):
-        return f"Did you mean {meant}? {options[meant].help or ''}".rstrip()
+    if meant := vocabulary.option_for(name, visible):
+        said = f"Did you mean {meant}? {_about(meant, options[meant])}".rstrip()
+        return said + _examples(ctx, [meant]) if meant == "--exclude" else said  # it is for packages, not guests
     arguments = arguments_of(ctx.command.params)
-    if name in NAMING and arguments:
-        return f"Give it without an option, as in {quoted(*path_of(ctx), _label(arguments[0]))}."
+    if name in NAMING and arguments and label_of(arguments[0]) not in {"SCHEDULE", "CVE", "WHICH"}:
+        return f"Give it without an option, as in {quoted(*path_of(ctx), label_of(arguments[0]))}."
     if advice := _advice(ctx, ANY_OPTION):
         return advice
-    having = [verb for verb, command in _siblings(ctx).items() if name in options_of(command.params)]
-    if having:
-        return f"Leave it out, or use {quoted(*path_of(ctx.parent), having[0])}, which has it. {_listed(ctx)}"
-    return _listed(ctx)
+    return _listed(ctx) + _examples(ctx, words)
+
+
+def _about(name: str, option: Any) -> str:
+    """Return the help of an option, with the form of a date if it takes one and the help has no example."""
+    text = option.help or ""
+    if name in DATES and not re.search(r"\d{4}-\d\d", text):
+        return f"{text} Write a date as in '{name} 2027-01-31'.".lstrip()
+    return text
+
+
+def _examples(ctx: Any, words: Sequence[str]) -> str:
+    """Return the examples of the task that a line speaks of; a flag that the command has is no part of the mistake."""
+    options = options_of(ctx.command.params)
+    doubtful = [word for word in words if word not in options or not options[word].is_flag]
+    task = everyday_task.find([*path_of(ctx), *doubtful])
+    return task.advice() if task else ""
 
 
 def _listed(ctx: Any) -> str:
-    names = [
-        option.opts[0] for option in ctx.command.params if option.param_type_name == "option" and not option.hidden
-    ]
-    return f"The options are: {join_first(names, MAX_LISTED)}." if names else "This command has no options."
+    return suggestion.listed_options(ctx.command)
 
 
-def _for_argument(ctx: Any, line: TypedLine, extra: Sequence[str], missing: Sequence[Any]) -> str:
+def _for_argument(ctx: Any, line: TypedLine, words: Sequence[str], missing: Sequence[Any]) -> str:
     options = options_of(ctx.command.params)
+    extra = _extra(ctx, line)
     if "://" in extra[0] and "--url-file" in options:
         return _BY_URL
-    if advice := _advice(ctx, ARGUMENT):
+    task = everyday_task.beyond(path_of(ctx), line.arguments)
+    if task is None and (advice := _advice(ctx, ARGUMENT)):
         return advice
-    if ctx.info_name in {"now", "show"} and (hint := command_hint.for_verb(ctx.parent, line.arguments)):
-        return hint  # these verbs may be left out, so another word in their place arrives as an argument
-    begun = [*path_of(ctx), *line.arguments[: -len(extra)]]
-    rest = " Keep the other options." if line.options else ""
-    if f"--{extra[0]}" in options:  # 'patch list json'
-        return f"Did you mean {quoted(*begun, f'--{extra[0]}', *extra[1:])}?{rest}"
-    if option := _option_for(ctx, extra[0], missing):
-        return f"Did you mean {quoted(*begun, option, ' '.join(extra))}?{rest}"
+    is_implied = ctx.info_name in {"now", "show"} and hasattr(ctx.parent.command, "implied_verb")
+    if is_implied and (hint := command_hint.for_verb(ctx.parent, line.arguments)):
+        return hint  # another word in the place of a verb that may be left out arrives as an argument
+    meant = _with_option(ctx, line, missing)
+    if meant and (task is None or meant[-1].startswith("--") or " " in meant[-1]):
+        rest = " Keep the other options." if line.options else ""
+        return f"Did you mean {quoted(*meant)}?{rest}"
     arguments = arguments_of(ctx.command.params)
     if arguments:
-        one = f"It takes one {_label(arguments[-1])}: run it once for each, or put quotes around a text with spaces."
-        return f"{one} {_listed(ctx)}"
-    show = _siblings(ctx).get("show")
-    if show is not None and arguments_of(show.params):
-        return f"Did you mean {quoted(*path_of(ctx.parent), 'show', extra[0])}?"
-    return f"Leave it out. {_listed(ctx)}"
+        one = f"It takes one {label_of(arguments[-1])}: run it once for each, or put quotes around a text with spaces."
+        return one + (_examples(ctx, words) or f" {_listed(ctx)}")
+    if task is None and "show" in _siblings(ctx):
+        show = suggestion.checked(ctx.find_root(), [*path_of(ctx.parent), "show", *extra])
+        if show:
+            return f"Did you mean {quoted(*show)}?"
+    return f"Leave it out. {_listed(ctx)}{_examples(ctx, words)}"
+
+
+def _with_option(ctx: Any, line: TypedLine, missing: Sequence[Any]) -> list[str]:
+    """Return the line with its surplus words as an option, or as the value of one; empty if that is not sure."""
+    extra = _extra(ctx, line)
+    begun = [*path_of(ctx), *line.arguments[: -len(extra)]]
+    text = " ".join(extra)
+    if f"--{extra[0]}" in options_of(ctx.command.params):  # 'patch list json'
+        meant = [*begun, f"--{extra[0]}", *extra[1:]]
+    elif option := _option_for(ctx, extra[0], missing):
+        is_sentence = len(extra) > 1 and not PROSE.isdisjoint(text.lower().split())
+        is_sure = is_sentence if option == "--reason" else len(extra) == 1
+        meant = [*begun, option, text] if is_sure else []
+    else:
+        meant = []
+    whole = suggestion.checked(ctx.find_root(), meant)
+    return meant if whole and line.options else whole  # what seems to lack may be among the other options
 
 
 def _option_for(ctx: Any, value: str, missing: Sequence[Any]) -> str:
@@ -177,18 +223,17 @@ def _offers(ctx: Any, option: Any, value: str) -> bool:
     return any(item.value == value for item in option.shell_complete(ctx, value))
 
 
-def _for_missing_argument(ctx: Any, argument: Any) -> str:
-    said = f"Missing argument '{_label(argument)}'. {argument.help or ''}".rstrip()
-    if "list" in _siblings(ctx) and ctx.info_name not in {"add", "now", "run"}:
+def _for_missing_argument(ctx: Any, argument: Any, words: Sequence[str]) -> str:
+    said = f"Missing argument '{label_of(argument)}'. {argument.help or ''}".rstrip()
+    if "list" in _siblings(ctx) and ctx.info_name not in {"add", "now"} and path_of(ctx)[0] != "node":
         return f"{said} {quoted(*path_of(ctx.parent), 'list')} shows what there is."
-    return said
+    task = everyday_task.find([*path_of(ctx), *words])
+    if task is not None and ctx.info_name in {"add", "now"}:
+        return said + task.advice()
+    return f"{said} {suggestion.usage(path_of(ctx), ctx.command)}"
 
 
 def _siblings(ctx: Any) -> dict[str, Any]:
     """Return the other commands of the same noun; those of the program are not loaded for a hint."""
     commands = getattr(ctx.parent.command, "commands", {}) if ctx.parent else {}
     return {verb: command for verb, command in commands.items() if command is not ctx.command}
-
-
-def _label(argument: Any) -> str:
-    return str(argument.display_name_raw).strip("[].").upper()

@@ -37,6 +37,11 @@ def arguments_of(params: Iterable[Any]) -> list[Any]:
     return [param for param in params if param.param_type_name == "argument"]
 
 
+def label_of(argument: Any) -> str:
+    """Return the name of an argument as the usage line shows it."""
+    return str(argument.display_name_raw).strip("[].").upper()
+
+
 def read(params: Sequence[Any], words: Sequence[str]) -> TypedLine:
     """Sort words as the parser of a command with these parameters will."""
     options = options_of(params)

@@ -1,6 +1,7 @@
 """The words of other tools for the nouns, verbs and options of ``nanny-ops``."""
 
 import difflib
+import re
 from collections.abc import Collection, Iterable
 
 
@@ -30,7 +31,7 @@ NOUNS = _table(
 #: The verbs that a word stands for; the first that a noun has is meant.
 VERBS = _table(
     {
-        "ls all": "list",
+        "ls ps all": "list",
         "list": "runs find",
         "show get info describe inspect view details cat status": "show list find",
         "add create new make": "add start make",
@@ -59,7 +60,7 @@ OPTIONS = _table(
     {
         "--force -f --assume-yes --no-confirm --noconfirm": "--yes --watch",
         "--follow --wait -w": "--watch",
-        "--dry-run --dry -n --check --simulate --test --plan --preview": "--dry-run --preview --check",
+        "--dry-run --dry -n -s --check --simulate --test --plan --preview": "--dry-run --preview --check",
         "--format --output --output-format -o -j --yaml": "--json",
         "--verbose -v --long -l --details": "--full --wide",
         "-a": "--all",
@@ -68,12 +69,18 @@ OPTIONS = _table(
         "--email --mail --to --recipient": "--mail --email",
         "--smtp": "--server",
         "--comment --note --message --why -m": "--reason --description",
-        "--until --expires --for --days": "--until --expires-at --expires-in --for",
+        "--until --expires": "--until --expires-at --expires-in --for",
+        "--for --days": "--for --expires-in --until",
         "--at --when --cron --day": "--time",
         "--type": "--kind",
         "--state --status": "--state --status",
         "--skip --ignore --without": "--exclude",
-        "--last --count --tail": "--limit",
+        "--last --count --tail --lines": "--limit",
+        "--security --only-security": "--security-only --security",
+        "--security-only": "--security",
+        "--app --apps --applications": "--updaters",
+        "--docker --compose": "--images",
+        "--reboot --reboot-required --needs-reboot": "--restart",
     }
 )
 #: Commands for what is typed as a noun, or as a noun and a verb; the words that follow are passed on.
@@ -87,18 +94,15 @@ COMMANDS = _table(
         "log logs": "patch log",
         "history": "patch list",
         "restart": "reboot",
-        "unhold unpin": "hold remove",
-        "exclude ignore": "guest exclude",
-        "include": "guest include",
+        "unhold unpin unfreeze": "hold remove",
+        "exclude": "guest exclude",
+        "include unexclude": "guest include",
         "maintenance drain": "node patch",
         "health overview dashboard doctor": "status",
         "check outdated": "updates",
         "init setup enroll register": "join",
         "signin": "login",
-        "run": "schedule run",
-        "pause": "schedule pause",
         "resume": "schedule resume",
-        "skip": "schedule skip",
         "passwd password": "user password",
         "search find": "package find",
     }
@@ -155,6 +159,17 @@ def nearest(word: str, known: Iterable[str], cutoff: float = 0.75) -> str:
 def translated(word: str, table: dict[str, tuple[str, ...]], known: Collection[str]) -> str:
     """Return the first known word that a table has for a word; empty if it has none."""
     return next((meant for meant in table.get(word.lower(), ()) if meant in known), "")
+
+
+def option_for(name: str, options: Collection[str]) -> str:
+    """Return the option that another stands for or misspells; empty if there is none, or if it says the opposite."""
+    meant = translated(name, OPTIONS, options) or nearest(name, options)
+    return meant if meant.startswith("--no-") == name.startswith("--no") or meant == "--yes" else ""
+
+
+def is_like_cve(word: str) -> bool:
+    """Return whether a word is meant as the id of a CVE, also if it has a mistake."""
+    return bool(re.search(r"(?i)cve|\d{4}\D\d", word))
 
 
 def noun_for(word: str, nouns: Collection[str]) -> str:

@@ -34,7 +34,6 @@ CALLS = [
     ["a", "--count", "0"],
     ["a", "--count", "1.5"],
     ["a", "--every", "x"],
-    [],
 ]
 
 
@@ -51,3 +50,11 @@ def test_parsed_values_match_those_of_typer(arguments: list[str]) -> None:
     assert codes[0] == codes[1]
     assert ours == typers
     assert [[type(one) for one in row] for row in ours] == [[type(one) for one in row] for row in typers]
+
+
+def test_a_missing_argument_is_a_usage_error_in_both() -> None:
+    """Only the text differs, which has a hint."""
+    for app in (Noun(), typer.Typer(add_completion=False)):
+        with pytest.raises(SystemExit) as ended:
+            made(app, []).main([], prog_name="act")
+        assert ended.value.code == 2
