@@ -117,7 +117,7 @@ TASKS = (
         marks="image --images",
     ),
     Task(
-        "cve vulnerability vulnerabilities vuln scan",
+        "cve vulnerability vulnerabilities vuln",
         {"see the CVEs of a guest": "cve list --guest GUEST", "see where one CVE is open": "cve show CVE-2024-6387"},
     ),
     Task(f"dry-run dryrun dry simulate check test plan + {_SCHEDULE}", _PREVIEW, marks="preview --preview"),
