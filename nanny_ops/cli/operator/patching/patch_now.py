@@ -88,10 +88,7 @@ def now(
             request = _request(found, policy | {"exclude": [*policy["exclude"], *suspects]}, reboots=not no_reboot)
             plan = _plan(client, request, len(found))
         if not dry_run:
-            _describe(plan, found[0], asks=not yes)
-            if not (yes or prompt.confirm(f"Patch {plan_words.join(target.label for target in found)} now?")):
-                typer.echo("Nothing was changed.", err=True)
-                raise typer.Exit(exit_codes.FAILED)
+            _confirm(plan, found, yes=yes)
         rollout = client.start_rollout(request, key=str(uuid.uuid4()))
         if fail_on or not no_wait:
             ended = _follow(client, rollout.id, len(found), DOING | {"patch": CHECKING} if dry_run else DOING)
@@ -145,6 +142,14 @@ def _why_not(left_out: dict[str, Any]) -> str:
     if left_out["why"] == "stopped":  # its reason names a field of the API
         reason = "It is not running; start it, or add --start-stopped."
     return f"{left_out['name']} is left out: {reason}"
+
+
+def _confirm(plan: RolloutPlan, targets: list[Target], *, yes: bool) -> None:
+    """Describe a plan, and exit unless the admin agrees to it."""
+    _describe(plan, targets[0], asks=not yes)
+    if not (yes or prompt.confirm(f"Patch {plan_words.join(target.label for target in targets)} now?")):
+        typer.echo("Nothing was changed.", err=True)
+        raise typer.Exit(exit_codes.FAILED)
 
 
 def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
