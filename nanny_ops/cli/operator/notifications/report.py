@@ -52,7 +52,7 @@ def _find(client: Client, which: str, *, last_run: bool) -> str:
         )
         return next((one.id for one in fits), which)
     if (run := last_night(listed)) is None:
-        raise NotFound("There is no report yet. Add a schedule with 'nanny-ops schedule add sat 02:00'.")
+        raise NotFound("There is no report yet. Each run of a schedule has one; see 'nanny-ops schedule list'.")
     if last_run:
         return run.id
     latest = newest(listed) or run

@@ -164,7 +164,7 @@ TASKS = (
     Task(
         "log journal journalctl output diff changelog",
         {"read the output of a guest's last patch": "patch log GUEST", "see what it changed": "patch show GUEST"}
-        | {"read the last run": "report"},
+        | {"read the last run": "report", "have the logs of a guest's services searched": "investigate GUEST --watch"},
     ),
     Task("history report last latest previous yesterday today since result summary", _HISTORY),
     Task(

@@ -29,6 +29,14 @@ _BY_URL = (
     "--url-file FILE. For mail, give --mail ADDRESS."
 )
 _TO_PATCH = "'nanny-ops patch GUEST' installs updates."
+_FOR_A_SELECTION = (
+    "'nanny-ops rollout plan --careful --all' shows the patch of all guests, and 'rollout start' with the same options "
+    "runs it. --tag TAG selects some, and --exclude-name GUEST leaves one out."
+)
+_FOR_LATER = (
+    "To patch it once at a later time: 'nanny-ops window add once --at 2027-01-31T02:00 --duration 4h', and then "
+    "'nanny-ops rollout start --careful --name GUEST --window once'."
+)
 #: An argument too many, and any unknown option that resembles none.
 ARGUMENT, ANY_OPTION = "ARGUMENT", "--*"
 #: By command: what people try with it, and what to type instead.
@@ -36,13 +44,15 @@ MISPLACED = {
     "patch now": {
         **dict.fromkeys(("--guest", "--vmid"), "Name guests without an option, as in 'nanny-ops patch 101 102'."),
         **dict.fromkeys(("--careful", "--apply", "--watch"), "It installs carefully and waits; leave the option out."),
-        **dict.fromkeys(("--all", "--tag"), "Patch a selection with 'nanny-ops rollout start --careful'."),
+        **dict.fromkeys(("--all", "--tag"), _FOR_A_SELECTION),
+        **dict.fromkeys(("--at", "--when", "--later", "--time"), _FOR_LATER),
     },
     "patch run": {ARGUMENT: "Name a guest with --guest, or leave out 'run', as in 'nanny-ops patch 101'."},
     "report": dict.fromkeys(
         ("--last", "--count", "--tail", "-n", "--all", "--previous"),
         "'nanny-ops report --list' lists the reports, and 'nanny-ops report ID' shows one; --last-run is the last run.",
     ),
+    "schedule add": {"--cron": "Give the time after the name, as in 'nanny-ops schedule add nightly \"0 2 * * *\"'."},
     "rollout start": _BY_NUMBER,
     "rollout plan": _BY_NUMBER,
     "notification add": {ANY_OPTION: _BY_URL, "--url": _BY_URL},
