@@ -56,8 +56,8 @@ KEPT = {
     "ask-rollback": "ask 'Why was db1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 30 lines.
-MAX_LINES = 60
+#: Two screens of 34 lines: the login, the report with two rollbacks, and what to try.
+MAX_LINES = 68
 
 
 @dataclass(frozen=True)
@@ -154,9 +154,8 @@ def assert_the_story(shown: str) -> None:
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
     for told in ("SIMULATED", "2 rolled back", "3 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    holds = shown.partition("$ nanny-ops hold list")[2]
-    assert re.search(r"demo-shop +2\.0-1", holds), shown
-    assert re.search(r"app:demo-notes +1\.1\.0", holds), shown
+    assert "holds back demo-shop 2.0-1" in words, shown
+    assert re.search(r"holds back \D*demo-notes 1\.1\.0", words), shown
 
 
 def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:

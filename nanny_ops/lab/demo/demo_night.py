@@ -31,7 +31,6 @@ def play(stage: Stage, lab: Lab) -> None:
     stage.wait("the schedule's run", lambda: _has_ended(stage))
     demo_cve.match(stage)
     stage.show("report")
-    stage.show("hold list")
     _check(stage, lab)
 
 

@@ -7,6 +7,8 @@ from nanny_ops.lab.demo.stage import Stage, allow_rehearsals
 from nanny_ops.lab.lab import Lab
 
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
+#: Characters before the comment of a suggestion; a longer command pushes only its own comment aside.
+COMMAND_WIDTH = 25
 #: With prices, the assistant can say what a patch costs.
 PRICES: dict[str, dict[str, float]] = {"node": {"monthly_rate": 300}, "storage": {"per_gb_month": 0.05}}
 
@@ -26,6 +28,7 @@ def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
         "status": "what needs attention; the nodes are this machine, and stay unchecked",
+        "hold list": "the two suspects, which every patch now leaves out",
         f"schedule run {SCHEDULE} --watch": "web1 and db1 get their other updates; the suspects stay held",
         f"hold remove {demo_shop.NEW.name}": "releases the suspect; first empty /etc/demo-shop.conf in db1",
         f"patch {WEB} --yes": "patches the packages of web1, and leaves its application",
@@ -38,8 +41,7 @@ def suggestions(lab: Lab) -> str:
             "release-upgrade list": "the obstacles to a made-up Debian 13",
             f"investigate {WEB} --watch": "finds the file system that the demo has filled",
         }
-    width = max(map(len, commands))
-    lines = [f"  nanny-ops {command:<{width}}  # {shows}" for command, shows in commands.items()]
+    lines = [f"  nanny-ops {command:<{COMMAND_WIDTH}}  # {shows}" for command, shows in commands.items()]
     if lab.real_vmids():
         lines += ["To enter db1, as root:", f"  {demo_guests.pct_of(lab, DB)} exec {DB} -- bash"]
     else:
