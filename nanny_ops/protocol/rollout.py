@@ -38,8 +38,6 @@ FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
 MAX_RECHECK_MINUTES = 8 * 60
-#: The name of the only ring of a patch by hand.
-BY_HAND = "by hand"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -110,11 +108,6 @@ class RolloutTerms:
         """Return whether it installs updates, and works around earlier failures."""
         return self.after_failure == "continue" and self.policy.mode == "apply"
 
-    @property
-    def is_by_hand(self) -> bool:
-        """Return whether it only carries the patch of targets that somebody has named, who then sees no rollout."""
-        return [ring.name for ring in self.rings] == [BY_HAND]
-
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
         usual, parts = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
@@ -144,6 +137,9 @@ class RolloutRequest(RolloutTerms):
     #: Start only if the plan still has this hash, of which 12 digits are enough.
     plan_hash: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""
+    #: Whether it only carries the patch of targets that somebody has named. Texts then speak of no rollout, and only a
+    #: failure is mailed.
+    by_hand: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

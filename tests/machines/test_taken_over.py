@@ -132,6 +132,9 @@ def send(site: Site, policy: str, label: str, chosen: Callable[[Orders], dict[st
         for name, record in chosen(Orders(plane, vmid)).items():
             sent[f"{where}.{name}"] = record | {"id": f"{label}-{where}-{name}"}
             plane.place(sent[f"{where}.{name}"], STEP)
+        if where == "host":  # its reboot and a job in a guest would refuse each other
+            of_host = {record["id"] for record in sent.values()}
+            site.node.wait(lambda ids=of_host: ids <= plane.results.keys(), "a result for the host's orders", ROUND)
     sent["host.offline"] = Orders(plane, None).patch(script("offline")) | {"id": f"{label}-offline"}
     plane.schedule(sent["host.offline"])
     ids = {record["id"] for record in sent.values()}

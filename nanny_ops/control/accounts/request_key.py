@@ -17,7 +17,7 @@ LIFETIME = timedelta(days=1)
 ADDED_FIELDS = frozenset(
     {"allow_quorum_loss", "canary", "cves", "restart_except", "restart_services"}
     | {"accept_outside_data", "include_held", "keep_backups", "rehearse", "run_updaters", "update_images"}
-    | {"ignore_exclusion"}
+    | {"by_hand", "ignore_exclusion"}
     | {"after_failure", "halt_on", "if_gone", "if_untested", "min_age_hours", "recheck_minutes", "versions"}
 )
 

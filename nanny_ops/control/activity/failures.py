@@ -46,7 +46,7 @@ def _of_rollout(tx: Tx, rollout: StoredOrder) -> list[StoredOrder]:
         for state in ("failed", "missed")
         for target in rollout_store.target_page(tx, rollout.id, MAX_TARGETS, 0, state)[0]
     ]
-    if not (request_of(rollout).is_by_hand or all(target.outcome in _ROLLBACKS for target in targets)):
+    if not (request_of(rollout).by_hand or all(target.outcome in _ROLLBACKS for target in targets)):
         return [rollout]
     return [one for target in targets for one in _of_target(tx, target, rollout)]
 

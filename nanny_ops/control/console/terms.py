@@ -15,7 +15,7 @@ from nanny_ops.protocol.logic import careful, probe_text, target_key
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.readiness import state_text
-from nanny_ops.protocol.rollout import BY_HAND, RolloutTerms
+from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.window import WindowRequest
 
 #: How many things a confirmation names; it counts the others.
@@ -83,7 +83,7 @@ def order_label(order: Order) -> str:
         return _DRAIN_LABELS[order.spec["action"]]
     if order.spec.get("release_upgrade"):
         return "Release upgrade"
-    if order.kind == "rollout" and [ring.get("name") for ring in order.spec.get("rings", ())] == [BY_HAND]:
+    if order.kind == "rollout" and order.spec.get("by_hand"):
         return "Patch request"
     key = order.spec.get("mode", "") if order.kind == "patch" else order.kind
     return ORDER_LABELS.get(key, words(order.kind).capitalize())

@@ -65,7 +65,7 @@ def _spares_rollout_event(tx: Tx, record: Record) -> bool:
 
 
 def _is_by_hand(parent: StoredOrder) -> bool:
-    return parent.kind == "rollout" and request_of(parent).is_by_hand
+    return parent.kind == "rollout" and request_of(parent).by_hand
 
 
 def _is_dry_run(tx: Tx, parent: StoredOrder) -> bool:

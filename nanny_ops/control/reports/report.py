@@ -390,7 +390,7 @@ def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
     parent, schedule = subject.parent, subject.schedule
     if parent is not None and parent.status in OPEN and subject.state not in _STOPS:
         path = f"/console/{parent.kind}s/{parent.id}"
-        noun = "patch" if parent.kind == "rollout" and request_of(parent).is_by_hand else parent.kind
+        noun = "patch" if parent.kind == "rollout" and request_of(parent).by_hand else parent.kind
         yield ReportItem(name=f"The {noun} is not finished", lines=[parent.reason], path=path)
     elif parent is not None and parent.kind == "rollout" and request_of(parent).policy.mode == "dry-run":
         yield ReportItem(name="This was a check; nothing was installed")

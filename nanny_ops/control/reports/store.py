@@ -15,16 +15,15 @@ from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs, 
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.patching.store import caveat_store
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.rollout import BY_HAND
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _GUEST = select(func.max(guests.c.name)).where(guests.c.scope == _SCOPE, guests.c.vmid == operations.c.vmid)
 _WITH_AGENTS = operations.join(agents, agents.c.id == operations.c.agent_id)
 _MODE = operations.c.request["mode"].as_string()
 _MODE_OF_POLICY = operations.c.request["policy"]["mode"].as_string()
-_FIRST_RING = func.coalesce(operations.c.request[("rings", 0, "name")].as_string(), "")
 _OVER = ("closed", "missed", "blocked", "failed")
 _SCHEDULE = func.coalesce(operations.c.request["schedule_id"].as_string(), "")
 
@@ -221,7 +220,7 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int) -> tuple[list[
     is_maintenance = (operations.c.kind == "maintenance") & (_MODE_OF_POLICY == "apply") & (_SCHEDULE == "")
     once = select(operations.c.id, operations.c.team_id, name, operations.c.created_at).outerjoin(rollouts)
     once = once.where(operations.c.agent_id.is_(None), operations.c.team_id.in_(teams))
-    is_rollout = (rollouts.c.schedule_id == "") & ((_MODE_OF_POLICY == "apply") | (_FIRST_RING != BY_HAND))
+    is_rollout = (rollouts.c.schedule_id == "") & ((_MODE_OF_POLICY == "apply") | ~rollout_store.IS_BY_HAND)
     both = union_all(runs, once.where(is_rollout | is_maintenance)).subquery()
     rows = tx.connection.execute(select(both).order_by(both.c.start_at.desc(), both.c.id).limit(limit).offset(offset))
     found = [(row.id, row.team_id, row.name, row.start_at) for row in rows]

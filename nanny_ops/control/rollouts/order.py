@@ -37,7 +37,7 @@ def draft(
     vmid = target_key.parse(machine.target).in_request
     spec: dict[str, Any] = {"name": machine.name, "node": machine.node}
     if step == "reboot":
-        reason = "After a patch" if request.is_by_hand else f"Rollout {request.name}".strip()
+        reason = "After a patch" if request.by_hand else f"Rollout {request.name}".strip()
         timeout = request.reboot_timeout_seconds
         reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
         draft = order_service.draft(tx, person, "reboot", agent, reboot, now)

@@ -44,7 +44,7 @@ async def show_rollout(
     listed = await rollout_api.list_rollout_targets(
         rollout_id, visit.person, visit.control, paging, state or None, ring
     )
-    if (follow or rollout.request.is_by_hand) and listed.total == len(listed.items) == 1:
+    if (follow or rollout.request.by_hand) and listed.total == len(listed.items) == 1:
         (target,) = listed.items
         is_only_checked = target.orders.get("patch") == target.orders.get("check") and not rollout.finished_at
         if "patch" in target.orders and not is_only_checked:

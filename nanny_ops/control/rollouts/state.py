@@ -111,11 +111,11 @@ class Run:
     def emit(self, event: str, **more: Any) -> None:
         """Emit a fleet event; a patch by hand has none about its ring."""
         progress = self.progress
-        if self.request.is_by_hand and event in _RING_EVENTS:
+        if self.request.by_hand and event in _RING_EVENTS:
             return
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring.name}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
-        if self.request.is_by_hand:
+        if self.request.by_hand:
             more["by_hand"] = True
         if event in {"halted", "ended"}:
             more["verdict_counts"] = rollout_store.verdict_counts(self.tx, self.order.id)

@@ -242,7 +242,7 @@ def _start_in_turn(
             first_wait = f" {target.name} waits: {target.reason}"
     if not (running or first_wait) and any(target.state == "pending" for target in ready):
         return _wait_for_window(run, following, busy=False)  # none of them fits the rest of this window
-    ring = "" if run.request.is_by_hand else f"Ring {run.ring.name}: "
+    ring = "" if run.request.by_hand else f"Ring {run.ring.name}: "
     run.enter("running", f"{ring}{summary(run.ring_counts())}.{'' if running else first_wait}")
     return min(current.end, run.now + (AGAIN if first_wait else AGAIN_FOR_WINDOW))
 
@@ -286,7 +286,7 @@ def _begin(run: Run) -> None:
         run.enter("running", "The window is open.", "continued")
     if not run.ring.started:
         run.ring.started = True
-        run.enter("running", "It has started." if run.request.is_by_hand else f"Ring {run.ring.name} has started.")
+        run.enter("running", "It has started." if run.request.by_hand else f"Ring {run.ring.name} has started.")
         run.emit("ring_started")
 
 

@@ -7,8 +7,6 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
-from nanny_ops.protocol.rollout import BY_HAND
-
 #: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
 ANY_STORAGE = "@auto"
 #: Said before anything else about an order that installs and asks for no protection.
@@ -104,6 +102,7 @@ def by_hand(
         "select": dict(select),
         "policy": given,
         "halt_on": "outcome",
+        "by_hand": True,
     }
     request["rings"] = [ring_by_hand(len(names))]
     if not reboots:
@@ -113,7 +112,7 @@ def by_hand(
 
 def ring_by_hand(size: int) -> dict[str, Any]:
     """Return the only ring of a patch by hand. All its targets may fail, so that it ends, and is never left halted."""
-    return {"name": BY_HAND, "max_failures": size}
+    return {"max_failures": size}
 
 
 def schedule(given: Mapping[str, Any]) -> dict[str, Any]:

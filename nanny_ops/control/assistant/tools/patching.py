@@ -165,6 +165,7 @@ def _request(targets: Sequence[Target], only: list[str], args: Patch) -> Rollout
         else "never",
         select=_select(targets),
         rings=[Ring(**careful.ring_by_hand(1))] if is_single else [],
+        by_hand=is_single,
         window=args.window or "",
         team_id=targets[0].team_id,
     )
@@ -290,7 +291,7 @@ def _steps(plan: RolloutPlan, targets: list[Target], proposal: _Proposal) -> Ite
     )
     is_bare = all(item.protection == "none" for item in _planned(plan))
     warning = f"{careful.NO_PROTECTION} " if is_bare else ""
-    halt = "" if request.is_by_hand else "; the first failure halts the rollout"
+    halt = "" if request.by_hand else "; the first failure halts the rollout"
     yield dry_run
     yield Action(
         kind="patch_apply",
@@ -366,7 +367,7 @@ def _start_patch(view: FleetView, action: Action, key: str) -> ActionOutcome:
             prepared.order.request["plan_hash"] = prepared.plan.digest()
         result = rollout_kind.create(view.tx, prepared, view.now).id
         message = f"Created the rollout. See 'nanny-ops rollout show {result}'."
-        if request.is_by_hand:
+        if request.by_hand:
             message = f"Started the patch. See 'nanny-ops report {result}'."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[result])
 

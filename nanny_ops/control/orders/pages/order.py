@@ -133,7 +133,7 @@ async def show_order(visit: AsVisit, order_id: str) -> Response:
 def _is_by_hand(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order belongs to the patch of one guest, whose rollout has no page of its own."""
     parent = order_store.find(tx, order.parent_id) if order.parent_id else None
-    return parent is not None and parent.kind == "rollout" and request_of(parent).is_by_hand
+    return parent is not None and parent.kind == "rollout" and request_of(parent).by_hand
 
 
 @router.get("/orders/{order_id}/packages.csv")

@@ -7,14 +7,14 @@ from datetime import datetime
 from typing import Any, Literal
 
 import msgspec
-from sqlalchemy import ColumnElement, bindparam, delete, func, insert, select, update
+from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import has_prefix, total_of
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
-from nanny_ops.protocol.rollout import BY_HAND, FINAL_STATES, RolloutState, TargetState, TargetStep
+from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
 from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
 #: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
@@ -118,6 +118,8 @@ class Target:
 ROLLOUTS = select(*(rollouts.c[column.name] for column in fields(Progress)))
 TARGETS = select(*(rollout_targets.c[column.name] for column in fields(Target)))
 _ORDERS = [column.name for column in fields(Target)].index("orders")
+#: Of the order of a rollout.
+IS_BY_HAND = func.coalesce(operations.c.request["by_hand"].as_boolean(), false())
 IS_OPEN = rollouts.c.state.not_in(FINAL_STATES)
 _IS_ROLLOUT = rollouts.c.operation_id == bindparam("rollout")
 _IN_ROLLOUT = rollout_targets.c.operation_id == bindparam("rollout")
@@ -197,7 +199,9 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, **filters: str
     """
     chosen: ColumnElement[bool] = rollouts.c.team_id.in_(teams)
     if filters.pop("by_hand", "") == "omit":
-        chosen &= rollouts.c.rings[(0, "name")].as_string().is_distinct_from(BY_HAND)
+        chosen &= rollouts.c.operation_id.in_(
+            select(operations.c.id).where(operations.c.kind == "rollout", ~IS_BY_HAND)
+        )
     for name, value in filters.items():
         if value:
             chosen &= (
