@@ -116,9 +116,14 @@ def _is_no_failure() -> ColumnElement[bool]:
     )
     is_dry_run = (operations.c.kind == "patch") & operations.c.parent_id.is_(None)
     is_dry_run &= operations.c.request["mode"].as_string().is_not_distinct_from("dry-run")
-    is_put_off = (operations.c.created_by == "prune") & operations.c.result[PUT_OFF].as_boolean().is_not(None)
-    needs_nobody = dry_work.correlate(operations).exists() | is_dry_run | is_put_off
-    return and_(operations.c.status.in_(STATUSES["failed"]), needs_nobody)
+    is_dry = dry_work.correlate(operations).exists() | is_dry_run
+    return and_(operations.c.status.in_(STATUSES["failed"]), is_dry) | _is_put_off()
+
+
+def _is_put_off() -> ColumnElement[bool]:
+    """Return the condition for a failed removal of snapshots that the sweep orders again."""
+    is_marked = operations.c.result[PUT_OFF].as_boolean().is_not(None)
+    return and_(operations.c.status.in_(STATUSES["failed"]), operations.c.created_by == "prune", is_marked)
 
 
 def _has_later_attempt() -> ColumnElement[bool]:
@@ -157,7 +162,7 @@ def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:
     A failure counts once, and not again for its rollout.
     """
     query = select(operations.c.status, func.count())
-    query = query.where(wanted.where(), ~_is_told_by_its_orders(), ~_is_no_failure())
+    query = query.where(wanted.where(), ~_is_told_by_its_orders(), ~_is_put_off())
     query = query.group_by(operations.c.status)
     counts = Counter({row[0]: row[1] for row in tx.connection.execute(query)})
     for row in tx.connection.execute(_STOPPED.where(wanted.where())):
