@@ -122,7 +122,7 @@ def test_snapshot_is_tracked_and_pruned_while_foreign_ones_stay(site: Site) -> N
 
     code, said = typed(site, "prune", "--keep", "1", "--dry-run")
     assert code == 0, said
-    assert "Would go" in said, said
+    assert "Would be removed" in said, said
     assert len(ours(site)) == 2, said
     code, said = typed(site, "prune", "--keep", "1", "--watch", "--json")
     assert code == 0, said

@@ -54,7 +54,7 @@ def test_plan_halt_and_resume(server: Server, operator: httpx.Client, cluster: S
     assert "Guest 100 did not move." in run(f"show {halted['id'][:20]}")
     cluster.stuck.clear()
     assert "1 of 1 node is done." in run(f"resume {halted['id']} --watch")
-    assert halted["id"] in run("list", "--wide")
+    assert halted["id"] in run("list --wide")
     cluster.unusual[100] = {"ha": True, "downtime_seconds": 45, "ha_rules": HaRules(failback=True)}
     shown = run("blade1")
     assert "unplanned downtime" in shown
