@@ -11,10 +11,9 @@ from types import SimpleNamespace
 import pytest
 
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import difference, shell
+from nanny_ops.machine.procedure.health import difference, fetching, shell
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.web import fetching
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.targets.target import MAX_ARGUMENTS
 from tests.support.ports import free_port

@@ -8,8 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_as_package
-from nanny_ops.cli.operator.support import short_id
+from nanny_ops.cli.operator.support import guest_as_package, short_id
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration

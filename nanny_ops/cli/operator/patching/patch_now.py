@@ -10,9 +10,9 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_as_package, guest_exclusion
-from nanny_ops.cli.operator.patching import patch_choice, patch_result, patch_wait, suspect_prompt
+from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait, suspect_prompt
 from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, INCLUDE_HELD_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
+from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, Yes, find_target
@@ -81,7 +81,9 @@ def now(
         found = list({target.label: target for target in named}.values())
         guest_as_package.check(client, policy["exclude"])
         if not dry_run:
-            policy |= guest_exclusion.for_patch([one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes)
+            policy |= exclusion_prompt.for_patch(
+                [one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes
+            )
         request = _request(found, policy | DRY_RUN if dry_run else policy, reboots=not no_reboot)
         plan = _plan(client, request, len(found))
         if not (dry_run or yes) and (suspects := suspect_prompt.to_leave_out(plan)):
@@ -164,7 +166,7 @@ def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
 
 def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, Any]) -> None:
     """Print after a dry run what the patch itself would leave, since a dry run also lists suspects."""
-    lines = guest_exclusion.describe([target.guest for target in targets])
+    lines = exclusion_prompt.describe([target.guest for target in targets])
     if lines:
         policy = policy | {"ignore_exclusion": True}
     with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused

@@ -7,11 +7,11 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.operator.patching.patch_view import follow
 from nanny_ops.cli.operator.patching.patch_wait import Waiter
+from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING
 from nanny_ops.cli.operator.support.choice import choice as one_of
 from nanny_ops.cli.operator.support.command_group import typed_options

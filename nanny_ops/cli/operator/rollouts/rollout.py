@@ -6,12 +6,12 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import format_counts
 from nanny_ops.cli.operator.patching.patch_run import EVERY_KIND, Careful
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import PANEL, to_terms, with_terms
+from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.command_group import Noun, typed_options
 from nanny_ops.cli.operator.support.credential import connect

@@ -8,13 +8,12 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_as_package
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import lost_exclusion, schedule_help, schedule_option, schedule_view
-from nanny_ops.cli.operator.support import time_of_day
+from nanny_ops.cli.operator.support import guest_as_package, time_of_day
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration

@@ -11,7 +11,7 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, look, result, shell
+from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, fetching, look, result, shell
 from nanny_ops.machine.procedure.health.asking import caller, coverage, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
@@ -19,7 +19,6 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.web import fetching
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.probe_checks import Health

@@ -1,6 +1,6 @@
 """Which pages of a target are fetched without any configuration, and whether an answer is worse than before.
 
-Nothing but a plain ``GET`` is sent, and only to the ports that ``web_ports.py`` allows. ``fetching.py`` sends it.
+Nothing but a plain ``GET`` is sent, and only to the ports that ``web_ports.py`` allows. ``../fetching.py`` sends it.
 """
 
 import re
