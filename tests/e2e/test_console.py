@@ -246,7 +246,7 @@ def test_add_a_schedule_without_javascript(demo: Demo, open_console: OpenConsole
     submit(page, "Preview", {"Name": "machines", "Tags": "web", "Start": f"{(now().hour + 12) % 24:02}:00"})
     expect(page.locator("#preview")).to_contain_text("web-vm1")
     press(page, "Add schedule")
-    expect(page.locator("#schedule")).to_contain_text("Virtual machines with tag web")
+    expect(page.locator("#schedule")).to_contain_text("Virtual machines with the tag web")
     press(page, "Delete")
     expect(page.locator("#schedules tbody th a")).to_have_text(["containers"])
 

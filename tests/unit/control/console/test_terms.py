@@ -5,6 +5,7 @@ from datetime import datetime
 import pytest
 
 from nanny_ops.control.console import terms
+from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.rollout import RolloutTerms
@@ -27,7 +28,8 @@ def test_selection_is_described_in_words(select: Select, noun: str, text: str) -
 
 def test_no_field_of_a_selection_is_left_out() -> None:
     for name in vars(Select()):
-        assert terms.exclusion(Select(**{name: {"kinds": ["lxc"], "updates": "any"}.get(name, ["x"])})), name
+        unwanted = Select(**{name: {"kinds": ["lxc"], "updates": "any"}.get(name, ["x"])})
+        assert schedule_words.exclusions(unwanted, {}), name
 
 
 def test_a_policy_keeps_the_options_that_have_no_words() -> None:

@@ -1,12 +1,13 @@
 """The migration that brings reason codes reads them from the sentences that earlier releases stored."""
 
 from alembic import command
-from sqlalchemy import select
+from sqlalchemy import select, update
 
 from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables.core import duplicates
+from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.rollouts.state import Run
@@ -51,6 +52,10 @@ def test_pending_updates_stay_in_doubt_after_a_failed_run(database: Database) ->
     fleet.machines["db"].outcome, fleet.machines["mail"].outcome = "script_failed", "blocked"
     key = fleet.start(rings=[{"max_failures": 2}])
     fleet.run()
+    # Earlier releases began that sentence with the outcome.
+    as_released = update(upkeep).where(upkeep.c.trouble_outcome.is_not(None))
+    as_released = as_released.values(trouble=upkeep.c.trouble_outcome + ": " + upkeep.c.trouble)
+    database.write_now(lambda tx: tx.connection.execute(as_released))
     migrate_again(database)
 
     def doubtful(tx: Tx) -> list[str]:

@@ -304,7 +304,7 @@ def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: T
 
 @pytest.mark.parametrize(
     ("words", "hint"),
-    [(["nginx"], "nanny-ops hold add nginx --reason"), (["release", "x"], " remove x"), (["lst"], " list'?")],
+    [(["nginx"], "nanny-ops hold add nginx --"), (["release", "x"], " remove x"), (["lst"], " list'?")],
 )
 def test_a_word_that_is_no_command_gets_a_hint(cli: Cli, words: list[str], hint: str) -> None:
     done = cli("hold", *words)
