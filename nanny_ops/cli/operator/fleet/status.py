@@ -14,7 +14,12 @@ from nanny_ops.protocol.overview import FleetOverview, NextRun
 app = Noun()
 COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": Note("detail"), "page": Extra("url")}
 LEVELS = {"bad": "problem", "warn": "warning"}
-UPDATES = {"security": "with security updates", "pending": "with other updates", "up_to_date": "up to date"}
+UPDATES = {
+    # The list of problems leaves out held and excluded fixes, so its number may be smaller.
+    "security": "with security updates (counting any that you hold or exclude)",
+    "pending": "with other updates",
+    "up_to_date": "up to date",
+}
 
 
 @app.command()

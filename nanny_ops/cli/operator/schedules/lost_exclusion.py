@@ -39,39 +39,43 @@ def confirm(old: Schedule, draft: Schedule) -> None:
     if draft.changes is None or not draft.changes.no_longer_excluded:
         return
     names = plan_words.join(draft.changes.no_longer_excluded)
-    print_lines([f"This ends the exclusion of {names}.", *_how_to_keep(old, draft)], err=True)
+    print_lines([f"This ends the exclusion of {names}.", *_how_to_keep(old.name, old, draft)], err=True)
     if not prompt.confirm(f"Let the schedule patch {names}?"):
         typer.echo("Nothing was changed.", err=True)
         raise typer.Exit(exit_codes.FAILED)
 
 
-def warn_of(old: Schedule, new: Schedule) -> None:
+def warn_of(old: Schedule, new: Schedule, *, is_stored: bool) -> None:
     """Say on stderr which guests the schedule no longer excludes, and how to exclude them again."""
     if new.changes is not None and new.changes.no_longer_excluded:
         names = plan_words.join(new.changes.no_longer_excluded)
-        warn(" ".join([f"The schedule no longer excludes {names}.", *_how_to_keep(old, new)]))
+        verb = "no longer excludes" if is_stored else "would no longer exclude"
+        advice = _how_to_keep(new.name if is_stored else old.name, old, new)
+        warn(" ".join([f"The schedule {verb} {names}.", *advice]))
 
 
-def warn_of_packages(old: Schedule, new: Schedule) -> None:
+def warn_of_packages(old: Schedule, new: Schedule, *, is_stored: bool) -> None:
     """Say on stderr which packages a new ``--exclude`` has dropped."""
     dropped = [name for name in old.policy.exclude if name not in new.policy.exclude]
     if dropped and new.policy.exclude:
-        both = _command(new, {"--exclude": [*dropped, *new.policy.exclude]})
-        warn(f"--exclude replaces the list, so {plan_words.join(dropped)} is no longer left out. To keep both: {both}")
+        both = _command(new.name if is_stored else old.name, {"--exclude": [*dropped, *new.policy.exclude]})
+        verb = "no longer leaves" if is_stored else "would no longer leave"
+        names = plan_words.join(dropped)
+        warn(f"--exclude replaces the list, so the schedule {verb} out {names}. To keep both: {both}")
 
 
-def _how_to_keep(old: Schedule, new: Schedule) -> list[str]:
+def _how_to_keep(name: str, old: Schedule, new: Schedule) -> list[str]:
     """Return the command that has the old and the new exclusions; none if the options were only unset."""
     both: dict[str, list[str]] = {}
     for field, option in OPTIONS.items():
         both.setdefault(option, []).extend(map(str, [*getattr(old.exclude, field), *getattr(new.exclude, field)]))
     if not drops_some(vars(new.exclude), vars(old.exclude)):
         return []
-    return [f"An option replaces its whole list. To keep both: {_command(new, both)}"]
+    return [f"An option replaces its whole list. To keep both: {_command(name, both)}"]
 
 
-def _command(schedule: Schedule, options: Mapping[str, list[str]]) -> str:
-    words = ["nanny-ops", "schedule", "change", schedule.name]
+def _command(name: str, options: Mapping[str, list[str]]) -> str:
+    words = ["nanny-ops", "schedule", "change", name]
     for option, values in options.items():
         if values:
             words += [option, ",".join(dict.fromkeys(values))]

@@ -4,6 +4,7 @@
 
 import sys
 from dataclasses import asdict, fields
+from functools import cache, partial
 from typing import Annotated, Any
 
 import typer
@@ -22,9 +23,9 @@ from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
 from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
-from nanny_ops.errors import SettingsError
+from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
-from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
+from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
 
@@ -285,7 +286,11 @@ def list_runs(
 ) -> None:
     """List the result of each occurrence, newest first."""
     with connect() as client:
-        row_of = schedule_view.to_run_row
+        headline_of = cache(partial(_headline, client))  # --watch asks again and again
+
+        def row_of(run: ScheduleRun) -> dict[str, Any]:
+            return schedule_view.to_run_row(run, headline_of(run.id) if schedule_view.is_partial(run) else "")
+
         show_list(lambda: client.schedule_runs(schedule, limit), row_of, every * watch, as_json=as_json)
 
 
@@ -326,6 +331,15 @@ def remove(
     typer.echo(f"The schedule {schedule} was removed.")
 
 
+def _headline(client: Client, run_id: str) -> str:
+    """Return what the report of a run counts, such as ``2 rolled back, 3 patched``; empty if it cannot be read."""
+    try:
+        report = client.report(run_id)
+    except NannyError:  # the row then has the run's own result
+        return ""
+    return report.title.removeprefix(report.name).lstrip(": ")
+
+
 def _to_reset(context: typer.Context, unset: list[str] | None) -> list[str]:
     """Return the names of the parameters that ``--unset`` names. Raises SettingsError."""
     options = {option.opts[0][2:]: str(option.name) for option in context.command.params}
@@ -343,8 +357,8 @@ def _replace(client: Client, old: Schedule, request: dict[str, Any], *, dry: boo
         lost_exclusion.confirm(old, client.replace_schedule(old.id, request, dry=True))
     changed = client.replace_schedule(old.id, request, dry=dry)
     if not asks:
-        lost_exclusion.warn_of(old, changed)
-    lost_exclusion.warn_of_packages(old, changed)
+        lost_exclusion.warn_of(old, changed, is_stored=not dry)
+    lost_exclusion.warn_of_packages(old, changed, is_stored=not dry)
     return changed
 
 

@@ -15,6 +15,7 @@ from nanny_ops.cli.operator.windows.window_view import between, period
 from nanny_ops.cli.terminal.table import age, print_lines, shortened, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.logic import plan_words, schedule_words
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
 
 #: The mark of a day for each state of an entry; ``*`` for all others.
@@ -46,17 +47,26 @@ def _next_start(schedule: Schedule) -> str:
 
 
 def _last_result(run: ScheduleRun) -> str:
-    return run.summary if run.result and run.state in {"open", "closed"} else run.state
+    return _result(run) if run.result and run.state in {"open", "closed"} else run.state
 
 
-def to_run_row(run: ScheduleRun) -> dict[str, Any]:
-    """Return a run as lists show it."""
+def _result(run: ScheduleRun) -> str:
+    return run.summary.replace(Outcome.PARTIAL, "not all succeeded", 1) if is_partial(run) else run.summary
+
+
+def is_partial(run: ScheduleRun) -> bool:
+    """Return whether a run's work has ended with failed or missed targets; a result begins with the outcome."""
+    return run.result.partition(",")[0] == Outcome.PARTIAL
+
+
+def to_run_row(run: ScheduleRun, headline: str = "") -> dict[str, Any]:
+    """Return a run as lists show it; the ``headline`` of its report takes the place of its result."""
     return {
         "UTC": between(run.start, run.end),
         "trigger": run.trigger,
         "state": f"window {run.state}" if run.state in {"open", "closed"} else run.state,
         "order": run.rollout_id or run.maintenance_id,
-        "result": run.summary,
+        "result": headline or _result(run),
         "reason": run.reason,
     }
 
