@@ -164,11 +164,27 @@ releases:
   0.5.0:
     changes:
       bugfixes:
+      - fleet inventory - a relative ``ca_file`` is looked for beside the inventory
+        file, and then in the current directory.
       - investigation - an approved patch gets a snapshot, the health check and a
         rollback without ``careful``, which adds only the restart of services.
+      - modules and plugins - a missing ``ca_file`` is named, where the error said
+        that the control plane does not answer.
       - order - a failed patch ends with its reason, where it said ``None``.
+      - patch role - a dry run no longer runs an init script that ``--restart-also``
+        names.
       minor_changes:
+      - control_plane role - new setting ``application_checks``.
+      - fleet inventory - the new variable ``nanny_control_plane`` has its ``url``,
+        ``ca_file`` and ``validate_certs``, for tasks that call the control plane.
+      - modules and plugins - requests have the user agent ``nanny.ops/2``.
       - order, rollout, schedule - new options ``run_updaters``, ``include_held``
-        and ``ignore_exclusion``.
-      release_summary: A failed patch names its reason, and an approved patch is protected.
+        and ``ignore_exclusion``. ``accept_outside_data`` also takes applications.
+      - patch - a target whose next boot lacks a module, its initramfs or its boot
+        entry is not rebooted, and ends as ``not_rebooted``.
+      - patch - the report has the new fields of an agent's report, with empty values.
+      - patch role - the patch scripts are those of nanny-ops 0.5.0. With apt and
+        pacman, a good patch removes the packages that it has downloaded.
+      release_summary: Updaters of applications, a check of the next boot, and the
+        reason of a failed patch.
     release_date: '2026-12-30'
