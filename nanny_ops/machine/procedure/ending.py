@@ -1,23 +1,26 @@
 """Name the end of a patch job. Nothing is decided here: ``protocol/logic/step_end.py`` says what follows a name.
 
-=========================================  =====================
+=========================================  ========================
 what the job has seen                      function
-=========================================  =====================
+=========================================  ========================
 it ended before it changed anything        :func:`without_change`
+only updaters ran, and they had no work    :func:`of_idle_updaters`
 a hook or a probe failed after the script  :func:`of_failure`
 dpkg stopped, and the services work        :func:`of_stop`
 its guest went down under the script       :func:`was_interrupted`
 it has tried a rollback                    :func:`of_rollback`
 it only checked an earlier patch           :func:`of_health_check`
-=========================================  =====================
+=========================================  ========================
 
 A step that knows better names the end itself, by ``StepFailed(..., end=...)`` or ``journal.note(end=...)``.
 """
 
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import appliance, probe, rollback, sight
+from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, packages_or_none
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -71,6 +74,19 @@ def said_by_script(run_result: RunResult) -> StepEnd | None:
     if notes.has_no_network and run_result.outcome in (Outcome.SCRIPT_FAILED, Outcome.PARTIAL):
         return StepEnd.NO_NETWORK
     return None
+
+
+def of_idle_updaters(context: JobContext, run_result: RunResult) -> StepEnd | None:
+    """Return the end of a checked job in which only updaters have run, and have found nothing to do; else None."""
+    facts = context.journal.facts
+    if facts.script_outcome is not Outcome.NOTHING_TO_DO or not updater_results.were_idle(context):
+        return None
+    watch = result.watch(context)
+    is_well = run_result.outcome is Outcome.OK and watch is not None and watch.result == "healthy"
+    has_more = context.journal.begun(update.RECREATE) or any(hook.stage == "post" for hook in context.plan.hooks)
+    if not is_well or run_result.end is not None or has_more or facts.reboot_follows:
+        return None
+    return StepEnd.NOTHING_TO_DO
 
 
 def _of_guest(context: JobContext, run_result: RunResult) -> StepEnd | None:

@@ -217,7 +217,9 @@ class Workflow:
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
         if self._can_be_checked(run_result):
-            run_result = self._without_idle_updaters(self._verify(run_result))
+            run_result = self._verify(run_result)
+            if end := ending.of_idle_updaters(context, run_result):
+                run_result = replace(run_result, outcome=Outcome.NOTHING_TO_DO, end=end)
         run_result = self._with_end(run_result)
         update.tidy(context)
         if context.journal.facts.ready:
@@ -248,18 +250,6 @@ class Workflow:
         elif not any(package.version for package in self._notes(run_result).left):
             run_result = replace(run_result, reason="No package changes.")
         return replace(run_result, outcome=Outcome.OK) if has_changed else run_result
-
-    def _without_idle_updaters(self, run_result: RunResult) -> RunResult:
-        """Return "nothing to do" for a checked job in which only updaters have run, and have found nothing to do."""
-        context, facts = self.context, self.context.journal.facts
-        if facts.script_outcome is not Outcome.NOTHING_TO_DO or not updater_results.were_idle(context):
-            return run_result
-        watch = result.watch(context)
-        is_well = run_result.outcome is Outcome.OK and watch is not None and watch.result == "healthy"
-        has_more = context.journal.begun(update.RECREATE) or any(one.stage == "post" for one in context.plan.hooks)
-        if not is_well or run_result.end is not None or has_more or facts.reboot_follows:
-            return run_result
-        return replace(run_result, outcome=Outcome.NOTHING_TO_DO, end=StepEnd.NOTHING_TO_DO)
 
     def _with_end(self, run_result: RunResult) -> RunResult:
         """Return the result with the end of the job, and record that for the report."""
