@@ -4,9 +4,10 @@ An updater is the ``update`` of a guest from community-scripts, or an executable
 in the guest. An order can only ask for them or leave them out; it has no field for code, a path or an address.
 """
 
-from dataclasses import dataclass, field
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from typing import Annotated
+from typing import Annotated, Self
 
 from annotated_types import MaxLen
 
@@ -47,7 +48,7 @@ WHY_NOT_UPDATED = {
     "failed": "its updater failed",
     "unchanged": "its updater ended, but the version is the same",
     "same_version": "its updater ended well with the same version; whether there is a newer one is unknown",
-    "unproven": "its updater ran, but nothing tells its version",
+    "unproven": "its updater ended well; whether it installed anything is unknown, since the guest tells no version",
 }
 #: The reasons that an admin has to look at; the others were decided on, or leave nothing to do.
 TROUBLE = frozenset(
@@ -142,6 +143,12 @@ class UpdaterPlan:
     held: list[str] = field(default_factory=list)
     accepted: list[str] = field(default_factory=list)
 
+    def leaving(self, names: Iterable[str], why: str) -> Self:
+        """Return a plan that also leaves these applications; one that is left already keeps its reason."""
+        decided = {item.name for item in self.left}
+        more = [LeftApplication(name=name, why=why) for name in sorted(set(names) - decided)]
+        return replace(self, left=[*self.left, *more])
+
     def why_left(self, name: str, *, has_snapshot: bool) -> str:
         """Return why the updater of an application is not started; empty if it is."""
         decided = next((item.why for item in self.left if item.name == name), "")
@@ -156,6 +163,11 @@ class UpdaterPlan:
         if not has_snapshot and name not in self.accepted:
             return "no_snapshot"
         return ""
+
+
+def is_same_version(one: str, other: str) -> bool:
+    """Return whether two versions of an application are the same; a tag has a ``v`` that a version file lacks."""
+    return one.lower().removeprefix("v") == other.lower().removeprefix("v")
 
 
 def as_package(name: str) -> str:

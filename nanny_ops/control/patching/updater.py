@@ -17,7 +17,7 @@ from nanny_ops.protocol.agents.feature import UPDATERS
 from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, Suspect
-from nanny_ops.protocol.updater import LeftApplication, UpdaterPlan, as_package
+from nanny_ops.protocol.updater import LeftApplication, UpdaterPlan, as_package, is_same_version
 
 #: The version of a suspect whose updater has broken its guest before any new version was known.
 UNKNOWN_VERSION = "(next version)"
@@ -28,7 +28,7 @@ _NOT_THE_RELEASE = frozenset({"download_failed", "rate_limit", "refused", "inter
 def obstacle(tx: Tx, agent: Agent) -> str:
     """Return why an agent runs no updaters; empty if it does, or if its policy is not known."""
     if UPDATERS not in agent.features:
-        return f"The agent on {agent.hostname} is too old to run updaters."
+        return f"The agent on {agent.hostname} is too old to run updaters. Update it with 'nanny-ops agent update'."
     if (policy := policies.get_policy(tx, agent)) is not None and not policy.updaters:
         return f"The local policy of {agent.hostname} does not allow updaters. {how_to_allow_feature('updaters')}"
     return ""
@@ -64,12 +64,12 @@ def plan_of(status: Upkeep | None, now: datetime) -> UpdaterPlan:
 
 def summary(order: StoredOrder, report: PatchReport | None) -> dict[str, Any]:
     """Return what is kept with an order: the applications that it has updated, or why no updater ran."""
-    if report is None:
-        return {}
+    report = report or PatchReport()
+    # An old agent does not look for updaters, so only an empty list shows that none was missed.
+    has_none = report.updaters is not None and not report.updaters
     found = {
         "updated_applications": [item.headline() for item in report.updater_results if not item.why],
-        # An old agent cannot tell whether the guest has an updater at all; the plan has named that agent.
-        "updaters_obstacle": order.request_as(PatchSpec).updaters_obstacle if report.updaters else "",
+        "updaters_obstacle": "" if has_none else order.request_as(PatchSpec).updaters_obstacle,
     }
     return {name: value for name, value in found.items() if value}
 
@@ -90,13 +90,14 @@ def changes(report: PatchReport, status: Upkeep | None) -> list[PackageChange]:
     for result in report.updater_results:
         if not result.has_run or result.why in _NOT_THE_RELEASE:
             continue
-        version = result.version
+        version, known = result.version, newest.get(result.name)
         if version in ("", result.old_version):
             # Without a new version it counts only if the failure lies in the application itself.
             if Suspect(name=as_package(result.name), why="updater") not in report.suspects:
                 continue
-            known = newest.get(result.name)
             version = known.newest if known and known.state == "pending" else UNKNOWN_VERSION
+        elif known and known.newest and is_same_version(version, known.newest):
+            version = known.newest  # a held release is looked up in that spelling
         found.append(PackageChange(name=as_package(result.name), version=version, old_version=result.old_version))
     return found
 

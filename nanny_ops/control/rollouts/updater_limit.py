@@ -5,12 +5,12 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching.failure import held_applications
+from nanny_ops.control.patching.failure import held_applications, withholding
 from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.rollout import PlannedApplication, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp
-from nanny_ops.protocol.updater import PREFIX, LeftApplication, UpdaterPlan
+from nanny_ops.protocol.updater import UpdaterPlan
 
 
 def narrow(
@@ -25,13 +25,13 @@ def narrow(
     known = [item.status for item in application_status.of(status)]
     young = [item.name for item in known if item.first_seen_at and item.first_seen_at > before]
     current = [item.name for item in known if item.state == "up_to_date"]
-    plan = _leaving(_leaving(plan, young, "too_new"), current, "current")
+    plan = plan.leaving(young, "too_new").leaving(current, "current")
     return _only(plan, plan.wanted, "age_unknown")
 
 
 def without_suspects(plan: UpdaterPlan, held_back: HeldBack, status: Upkeep | None) -> UpdaterPlan:
     """Return a plan that leaves the applications whose newest release has broken a guest."""
-    return _leaving(plan, [name.removeprefix(PREFIX) for name, _ in held_applications.of(held_back, status)], "suspect")
+    return withholding.without_applications(plan, [name for name, _ in held_applications.of(held_back, status)])
 
 
 def within_plan(plan: UpdaterPlan, approved: Collection[str]) -> UpdaterPlan:
@@ -55,11 +55,5 @@ def forecast(
 def _only(plan: UpdaterPlan, names: Collection[str], why: str) -> UpdaterPlan:
     """Return a plan that runs no updater but those of ``names``, as far as it has run them before."""
     if plan.others:
-        return _leaving(plan, [name for name in plan.allowed if name not in names], why)
+        return plan.leaving([name for name in plan.allowed if name not in names], why)
     return replace(plan, others=why, allowed=sorted(names))
-
-
-def _leaving(plan: UpdaterPlan, names: Collection[str], why: str) -> UpdaterPlan:
-    decided = {item.name for item in plan.left}
-    more = [LeftApplication(name=name, why=why) for name in sorted(set(names) - decided)]
-    return replace(plan, left=[*plan.left, *more])

@@ -12,7 +12,7 @@ from nanny_ops.control.updaters.code_host import Answer
 from nanny_ops.control.updaters.community_script import plain_version
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH, stamp
-from nanny_ops.protocol.updater import COMMUNITY, FOLDER, Updater
+from nanny_ops.protocol.updater import COMMUNITY, FOLDER, Updater, is_same_version
 from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: The time after which a code host is asked again.
@@ -88,7 +88,8 @@ def _of_own(found: ApplicationStatus, updater: Updater) -> ApplicationStatus:
     if not (updater.version and updater.newest):
         reason = f"{FOLDER}/{updater.name}.version can print the installed and the newest version."
         return replace(found, reason=reason)
-    return replace(found, newest=updater.newest, state="up_to_date" if updater.newest == updater.version else "pending")
+    is_current = is_same_version(updater.version, updater.newest)
+    return replace(found, newest=updater.newest, state="up_to_date" if is_current else "pending")
 
 
 def _of_community(found: ApplicationStatus, updater: Updater, answer: Answer | None) -> ApplicationStatus:
@@ -104,10 +105,10 @@ def _of_community(found: ApplicationStatus, updater: Updater, answer: Answer | N
     if not version:
         return replace(found, newest=main.version, reason="The guest has no version file for it.")
     found = replace(found, version=version, newest=main.version)
-    if version != main.version:
+    if not is_same_version(version, main.version):
         return replace(found, state="pending")
     # A part without a file may be optional, and not installed.
     for part in parts:
-        if installed.get(part.name, part.version) != part.version:
+        if not is_same_version(installed.get(part.name, part.version), part.version):
             return replace(found, state="pending", newest=f"{part.name} {part.version}")
     return replace(found, state="up_to_date")

@@ -1,5 +1,6 @@
 """Keep the suspects that are held out of a patch. Every patch is drafted with this, whoever has ordered it."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
@@ -11,7 +12,7 @@ from nanny_ops.protocol import image_name, updater
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold
-from nanny_ops.protocol.updater import LeftApplication, UpdaterPlan
+from nanny_ops.protocol.updater import UpdaterPlan
 
 #: Characters of the reason of a hold.
 MAX_REASON = 1024
@@ -53,6 +54,10 @@ def of_images(plan: ImagePlan, suspects: list[HeldSuspect]) -> ImagePlan:
 
 def of_updaters(plan: UpdaterPlan, suspects: list[HeldSuspect]) -> UpdaterPlan:
     """Return a plan that leaves the applications among some suspects."""
-    names = {item.package.removeprefix(updater.PREFIX) for item in suspects if updater.is_application(item.package)}
-    names -= {item.name for item in plan.left}
-    return replace(plan, left=[*plan.left, *(LeftApplication(name=name, why="suspect") for name in sorted(names))])
+    return without_applications(plan, [item.package for item in suspects])
+
+
+def without_applications(plan: UpdaterPlan, suspects: Iterable[str]) -> UpdaterPlan:
+    """Return a plan that leaves the applications among the names of suspects, such as ``app:notes``."""
+    names = [name.removeprefix(updater.PREFIX) for name in suspects if updater.is_application(name)]
+    return plan.leaving(names, "suspect")

@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.updaters.transcript import Cause
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult
+from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult, is_same_version
 
 #: The exit codes with which ``update`` declines: too few cores or too little memory, too little space, and a skip.
 REFUSALS = (113, 114, 75)
@@ -80,21 +80,16 @@ def judge(evidence: Evidence) -> UpdaterRun:
     )
 
 
-def is_same(one: str, other: str) -> bool:
-    """Return whether two versions are the same; a tag has a ``v`` that a version file lacks."""
-    return one.lower().removeprefix("v") == other.lower().removeprefix("v")
-
-
 def _move(old: Updater, new: Updater) -> tuple[str, str] | None:
     """Return the old and the new version if the application or a part of it has got another."""
-    if old.version and new.version and not is_same(old.version, new.version):
+    if old.version and new.version and not is_same_version(old.version, new.version):
         return old.version, new.version
     earlier = {file.name: file.version for file in old.version_files}
     for file in new.version_files:
         if file.name in earlier:
-            has_moved = not is_same(earlier[file.name], file.version)
+            has_moved = not is_same_version(earlier[file.name], file.version)
         else:  # ``update`` moves a version from the older kind of file into one with another name
-            has_moved = not any(is_same(file.version, version) for version in earlier.values())
+            has_moved = not any(is_same_version(file.version, version) for version in earlier.values())
         if has_moved:
             return (old.version, new.version) if new.version else (earlier.get(file.name, ""), file.version)
     return None
@@ -128,7 +123,7 @@ def _without_new_version(evidence: Evidence) -> Cause:
         return Cause("download_failed", "It printed nothing, so its script has not arrived.")
     if old.version and not new.version:
         return Cause("failed", f"Its version cannot be read any more. {new.problem}")
-    if new.newest and is_same(new.version, new.newest):
+    if new.newest and is_same_version(new.version, new.newest):
         return Cause("current", "")
     says_current = transcript.says_current(lines)
     # A version that has stayed shows that a report of success is wrong; without a version, nothing does.

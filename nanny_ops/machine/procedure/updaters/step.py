@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.updaters.survey import Found, Survey
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.logic.progress import UPDATERS
 from nanny_ops.protocol.text.redaction import masked_text
-from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult
+from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult, is_same_version
 
 #: The share of the time limit that must be left for a further updater to begin.
 LEAST_SHARE = 0.25
@@ -74,7 +74,7 @@ class _Step:
     def _take_turn(self, number: int, found: Found) -> None:
         updater = found.updater
         if why := self._why_left(found):
-            self._record(number, _left(updater, why, updater.problem if why == "unfit" else ""))
+            self._record(number, _left(updater, why, _details(updater, why)))
             return
         if updater.name not in self._survey(number).found:
             self._record(number, _left(updater, "not_reached", "An earlier updater has removed it."))
@@ -89,7 +89,7 @@ class _Step:
 
     def _why_left(self, found: Found) -> str:
         context, facts, updater = self.context, self.context.journal.facts, found.updater
-        if updater.newest and judgement.is_same(updater.version, updater.newest):
+        if updater.newest and is_same_version(updater.version, updater.newest):
             return "current"
         has_snapshot = facts.protection is not None and facts.protection.kind == "snapshot"
         if why := self.plan.why_left(updater.name, has_snapshot=has_snapshot):
@@ -155,6 +155,15 @@ class _Step:
             if file.version != earlier.get(file.name)
         ]
         target_query.run_queries(self.context.target, queries)
+
+
+def _details(updater: Updater, why: str) -> str:
+    """Return the cause or the remedy for an updater that is not started; empty if ``why`` says all."""
+    if why == "unfit":
+        return updater.problem
+    if why == "no_snapshot":
+        return f"To update it without a rollback, give --accept-outside-data {updater.name}."
+    return ""
 
 
 def _left(updater: Updater, why: str, reason: str) -> UpdaterRun:

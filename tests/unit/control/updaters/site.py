@@ -52,7 +52,7 @@ class Site:
 
     def result(self, job: Job) -> ResultMetadata:
         name, record = job.machine.name, self.record(job)
-        report, outcome = PatchReport(updaters=[]), "nothing_to_do"
+        report, outcome = PatchReport(updaters=None if record.updaters is None else []), "nothing_to_do"
         if record.updaters is not None and name in self.runs:
             if record.run_updaters and job.kind == "apply":
                 report, outcome = self._update(job, record)

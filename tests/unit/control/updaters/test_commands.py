@@ -15,6 +15,8 @@ from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import hold, order, patch_now, patch_wait
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
@@ -78,6 +80,14 @@ def test_the_report_says_why_an_application_was_not_updated(site: Site) -> None:
     check(site)
     said = words(f"nanny-ops report {roll_out(site, UPDATERS)}")
     assert said.count("rate limit") == 1
+
+
+def test_the_result_and_the_report_name_an_agent_that_is_too_old_for_updaters(site: Site) -> None:
+    features = [name for name in ANNOUNCED if name != "updaters"]
+    site.sim.database.write_now(lambda tx: agent_store.change(tx, site.sim.machines["shop"].node, features=features))
+    assert "too old to run updaters" in words("nanny-ops patch shop --updaters --yes")
+    assert "too old to run updaters" in words(f"nanny-ops report {roll_out(site, UPDATERS)}")
+    assert "too old" not in words("nanny-ops patch shop --yes")
 
 
 def test_the_pages_name_the_application(site: Site, fleet: TestClient) -> None:

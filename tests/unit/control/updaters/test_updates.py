@@ -7,17 +7,22 @@ import pytest
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.patching import hold_admin
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching import hold_admin, updater
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchRecord, script_argv
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.rollout import RolloutPlan
+from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.updater import Updater, UpdaterResult
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
 from tests.unit.control.rollouts.site import codes
@@ -232,3 +237,20 @@ def test_an_old_agent_gets_no_pattern_of_an_application(site: Site) -> None:
     site.patch()
     assert last_order(site).exclude == []
     assert not last_order(site).run_updaters
+
+
+def status_with(own: Updater) -> Upkeep:
+    return application_status.remember(Upkeep("home", "lxc:100", TEAM), PatchReport(updaters=[own]), EPOCH)
+
+
+@pytest.mark.parametrize(("newest", "state"), [("v1.0", "up_to_date"), ("v1.1", "pending")])
+def test_a_leading_v_makes_no_newer_version(newest: str, state: str) -> None:
+    (found,) = application_status.of(status_with(Updater(name="notes", version="1.0", newest=newest)))
+    assert found.status.state == state
+
+
+def test_an_installed_release_is_remembered_in_the_spelling_of_the_newest() -> None:
+    status = status_with(Updater(name="notes", version="1.0", newest="v1.1"))
+    result = UpdaterResult(name="notes", old_version="1.0", version="1.1", has_run=True)
+    (change,) = updater.changes(PatchReport(updater_results=[result]), status)
+    assert change.version == "v1.1"

@@ -232,7 +232,9 @@ def test_a_guest_without_a_snapshot_is_left_unless_that_is_accepted(tmp_path: Pa
     night.own("a", "touch a")
     night.own("b", "touch b")
     night.job = {"updaters": UpdaterPlan(run=True, accepted=["b"])}
-    assert whys(night.run()[1]) == {"a": "no_snapshot", "b": "unproven"}
+    report = night.run()[1]
+    assert whys(report) == {"a": "no_snapshot", "b": "unproven"}
+    assert "--accept-outside-data a" in report.updater_results[0].reason
     assert not (night.root / "a").exists()
 
 
