@@ -75,6 +75,7 @@ jobs:
           - join
           - debian-13-clusters
           - debian-13
+          - apt
     steps:
       - *git
       - *checkout

@@ -10,12 +10,13 @@ from nanny_ops.lab.images.image import lay_image, lift_image
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.debian_root import RELEASES, Root, image_of
 from tests.support.containers import need_real_containers
-from tests.support.tiers import is_full
+
+DEBIANS = [name if name == "bookworm" else pytest.param(name, marks=pytest.mark.repeat) for name in RELEASES]
 
 
-@pytest.fixture(params=list(RELEASES) if is_full() else ["bookworm"])
+@pytest.fixture(params=DEBIANS)
 def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
-    """Debian 12, and in ``./run test full`` each Debian."""
+    """Debian 12, and as repeats the other Debians."""
     need_real_containers()
     place = tmp_path / "root"
     lay_image(image_of(request.param), place)

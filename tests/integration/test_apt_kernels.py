@@ -13,7 +13,7 @@ from tests.integration.apt_vendor import install, publish
 from tests.integration.debian_root import Root
 from tests.support.processes import TIME_LIMIT
 
-pytestmark = pytest.mark.lxc
+pytestmark = [pytest.mark.lxc, pytest.mark.parametrize("root", ["bookworm"], indirect=True)]
 
 OLD, NEW = "6.1.0-41-amd64", "6.1.0-42-amd64"
 DKMS_CONF = """PACKAGE_NAME=r8125

@@ -15,7 +15,7 @@ from nanny_ops.protocol.release_upgrade import REPAIRS
 from tests.integration.apt_vendor import install
 from tests.integration.debian_root import Root
 
-pytestmark = pytest.mark.lxc
+pytestmark = [pytest.mark.lxc, pytest.mark.parametrize("root", ["bookworm"], indirect=True)]
 NEXT, SOURCES = "/srv/next", "/etc/apt/sources.list.d/nanny-demo.list"
 NEW_SOURCES = f"deb [trusted=yes] copy:{NEXT} stable main\n"
 BASE = Deb("base-files", "13.99", {"etc/os-release": 'ID=debian\nVERSION_ID="13"\n'})

@@ -15,11 +15,8 @@ from release.source import version_of
 from tests.integration.control.conftest import Server, make_server
 from tests.machines.agent_node import CODE, GUEST_IMAGE, AgentNode
 from tests.support.built import built_package
-from tests.support.tiers import SUITES, is_full, suite_of
+from tests.support.tiers import SUITES, suite_of
 from tests.support.tree import ROOT
-
-#: The public problem builds an image and fetches packages.
-collect_ignore = [] if is_full() else ["test_public_problem.py"]
 
 
 def need_machines() -> None:

@@ -1,4 +1,4 @@
-"""One public problem of the benchmark of diagnosis, with real programs; ``./run test full`` runs it."""
+"""One public problem of the benchmark of diagnosis, with real programs. It builds an image of its own."""
 
 import pytest
 

@@ -18,6 +18,12 @@ class Shard:
     commands: tuple[str, ...] = ()
     processes: int = 3
 
+    @property
+    def places(self) -> tuple[str, ...]:
+        """Return the prefixes of all its tests, also of those that one of its commands runs."""
+        words = [command.removeprefix("test ") for command in self.commands if command.startswith("test ")]
+        return (*self.files, *self.repeats, *(f"tests/{word}/" for word in words))
+
 
 def _tests(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"tests/{folder}/test_{name}.py" for name in names)
@@ -76,7 +82,7 @@ SHARDS = (
     Shard(
         "diagnosis",
         files=(
-            *_tests("machines", "profile", "followed_faults", "diagnose_scenarios"),
+            *_tests("machines", "profile", "followed_faults", "diagnose_scenarios", "public_problem"),
             *_tests("integration", "backlog", "each_reading_lost"),
             *_tests("e2e", "own_assistant"),
         ),
@@ -113,6 +119,13 @@ SHARDS = (
         "debian-13",
         repeats=("tests/machines/", *_tests("machines", "package", "units", "launcher", "wheelhouse")),
         processes=4,
+    ),
+    Shard(
+        "apt",
+        repeats=_tests(
+            "integration", "apt_cache", "apt_faults", "apt_left", "apt_releases", "apt_stops", "apt_versions"
+        ),
+        images=("debian-11-demo",),
     ),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
