@@ -31,6 +31,13 @@ def test_run_has_every_command_that_the_page_names() -> None:
     assert named <= set(re.findall(r"^  ([a-z-]+)", _shell("./run"), re.MULTILINE))
 
 
+def test_a_commit_on_which_a_part_has_not_passed_gets_no_tag(tmp_path: Path) -> None:
+    (tmp_path / "run").write_text('#!/bin/sh\necho "$@"; exit 1\n')
+    (tmp_path / "run").chmod(0o755)
+    printed = _shell(_documented("./run test due --dry-run").replace("git tag", "echo tagged") + " || true", tmp_path)
+    assert printed == "test due --dry-run\n"
+
+
 def test_the_search_for_the_version_finds_the_package_the_collection_and_examples() -> None:
     files = {Path(line.partition(":")[0]).name for line in _shell(_documented("git grep")).splitlines()}
     assert {"__init__.py", "galaxy.yml", "install.md", "getting-started.md", "site.yml"} <= files

@@ -1,20 +1,21 @@
-"""The committed table of the last pass of each shard: its commit, its date and its duration."""
+"""The committed table of the last pass of each part of the tests, such as a shard: commit, date and duration."""
 
+import fcntl
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.support.tree import ROOT, git
 
-TABLE = "tests/passed-shards.tsv"
-HEADER = "shard\tcommit\tdate\tseconds"
+TABLE = "tests/passes.tsv"
+HEADER = "part\tcommit\tdate\tseconds"
 #: Follows the commit of a run in a tree with uncommitted changes, which proves nothing about that commit.
 CHANGED = "+changes"
 
 
 @dataclass(frozen=True)
 class Pass:
-    """A run in which a whole shard passed."""
+    """A run in which a whole part passed."""
 
     commit: str
     date: str
@@ -30,7 +31,7 @@ def commit_under_test(root: Path = ROOT) -> str:
 
 
 def read(root: Path = ROOT) -> dict[str, Pass]:
-    """Return the last pass of each shard that has one, by the shard's name."""
+    """Return the last pass of each part that has one, by the part's name."""
     found = {}
     for line in (root / TABLE).read_text().splitlines()[1:]:
         name, commit, date, seconds = line.split("\t")
@@ -39,8 +40,13 @@ def read(root: Path = ROOT) -> dict[str, Pass]:
 
 
 def note(name: str, commit: str, seconds: float, root: Path = ROOT) -> None:
-    """Write down that a shard has passed today."""
-    passes = read(root)
-    passes[name] = Pass(commit, f"{datetime.now(UTC):%Y-%m-%d}", round(seconds))
-    lines = [f"{shard}\t{last.commit}\t{last.date}\t{last.seconds}" for shard, last in sorted(passes.items())]
-    (root / TABLE).write_text("\n".join([HEADER, *lines]) + "\n")
+    """Write down that a part has passed today. Parts run side by side, and a run may be killed at any moment."""
+    (root / ".cache").mkdir(exist_ok=True)
+    with (root / ".cache/passes.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        passes = read(root)
+        passes[name] = Pass(commit, f"{datetime.now(UTC):%Y-%m-%d}", round(seconds))
+        lines = [f"{part}\t{last.commit}\t{last.date}\t{last.seconds}" for part, last in sorted(passes.items())]
+        new = root / ".cache/passes.new"
+        new.write_text("\n".join([HEADER, *lines]) + "\n")
+        new.replace(root / TABLE)

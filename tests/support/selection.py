@@ -1,9 +1,9 @@
-"""Which tests a run takes: the unit tests that mirror changed files, the shards that are due, and those of CI."""
+"""Which tests a run takes: the unit tests that mirror changed files, and the shards of CI."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from tests.support.passes import CHANGED, Pass
+from tests.support.passes import Pass
 from tests.support.shards import SHARDS, Shard
 from tests.support.tree import ROOT, git
 
@@ -33,13 +33,6 @@ def uncommitted() -> list[str]:
 def named(word: str) -> Shard | None:
     """Return a shard by its name or number."""
     return next((shard for number, shard in enumerate(SHARDS, 1) if word in {shard.name, str(number)}), None)
-
-
-def due(passes: Mapping[str, Pass], commit: str, shards: Sequence[Shard] = SHARDS) -> list[Shard]:
-    """Return the shards that have not passed on a commit; with uncommitted changes, that is all of them."""
-    if commit.endswith(CHANGED):
-        return list(shards)
-    return [shard for shard in shards if shard.name not in passes or passes[shard.name].commit != commit]
 
 
 def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[list[Shard]]:

@@ -10,6 +10,7 @@ from typing import NoReturn
 from nanny_ops.lab.guests import lxc
 from tests.spec.rows import RECORD
 from tests.support import durations, passes, selection
+from tests.support.due.command import Refusal, run_due
 from tests.support.durations import UNITS
 from tests.support.lanes import Lane, Runner, Step
 from tests.support.shards import SHARDS, Shard
@@ -94,7 +95,7 @@ class Plan:
         # The seeds in virtual time share nothing, and most of them are in one file.
         faults = self.pytest("repeat", FAULTS, "--dist=load", processes="auto")
         others = self.pytest("repeat", "tests/e2e", "tests/integration", *UNITS, f"--ignore={FAULTS}", processes=4)
-        return [[images("demo"), faults, others]]
+        return [[images("demo", "debian-11-demo", "machine-13-demo"), faults, others]]
 
     def roles(self) -> list[Lane]:
         tests = self.pytest(ROLES, "tests/machines", "tests/integration/control", processes=2)
@@ -196,13 +197,15 @@ def run_shards(shards: Sequence[Shard], options: Sequence[str], runner: Runner) 
     return failed
 
 
-def run_due(options: Sequence[str], runner: Runner) -> list[str]:
-    """Run the shards that have not passed on this commit."""
-    due = selection.due(passes.read(), passes.commit_under_test())
-    if not due:
-        print("Every shard has passed on this commit.")
-        sys.exit(0)
-    return run_shards(due, options, runner)
+def exit_code_of_due(names: Sequence[str], runner: Runner) -> int:
+    """Run the parts that a release still lacks."""
+    try:
+        passed = run_due(names, runner)
+    except Refusal as refusal:
+        refuse(str(refusal))
+    if runner.interrupted:
+        return INTERRUPTED
+    return 0 if passed else 1
 
 
 def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
@@ -230,8 +233,8 @@ def main(argv: Sequence[str]) -> int:
     word = words.pop(0) if words and not words[0].startswith("-") else ""
     signal.signal(signal.SIGINT, lambda *_: setattr(runner, "interrupted", True))
     if word == "due":
-        failed = run_due(words, runner)
-    elif word == "turn":
+        return exit_code_of_due(words, runner)
+    if word == "turn":
         failed = run_turn(words, runner)
     elif word == "shard":
         failed = run_one_shard(words, runner)

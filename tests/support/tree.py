@@ -95,3 +95,9 @@ def git(root: Path, *words: str) -> list[str]:
     """Return the lines that git prints in a repository."""
     done = subprocess.run(["git", *words], cwd=root, capture_output=True, text=True, check=True, timeout=TIME_LIMIT)
     return done.stdout.splitlines()
+
+
+def git_succeeds(root: Path, *words: str) -> bool:
+    """Return whether git answers a question with yes."""
+    done = subprocess.run(["git", *words], cwd=root, capture_output=True, check=False, timeout=TIME_LIMIT)
+    return done.returncode == 0

@@ -1,41 +1,10 @@
-"""Which shards are due, and which of them CI runs."""
-
-from pathlib import Path
+"""Which shards CI runs, and which unit tests mirror a change."""
 
 from tests.support import passes, selection
 from tests.support.passes import Pass
 from tests.support.shards import SHARDS, Shard
-from tests.support.tree import git
 
 ONE, TWO, THREE = SOME = [Shard("one"), Shard("two"), Shard("three")]
-
-
-def commit(root: Path) -> None:
-    git(root, "add", "--all")
-    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message=Change")
-
-
-def due(root: Path) -> list[Shard]:
-    return selection.due(passes.read(root), passes.commit_under_test(root), [ONE, TWO])
-
-
-def test_a_shard_is_due_until_it_passes_on_this_very_commit(tmp_path: Path) -> None:
-    git(tmp_path, "init")
-    (tmp_path / "tests").mkdir()
-    (tmp_path / passes.TABLE).write_text(passes.HEADER + "\n")
-    commit(tmp_path)
-    assert due(tmp_path) == [ONE, TWO]
-
-    passes.note("two", passes.commit_under_test(tmp_path), 61.4, tmp_path)
-    assert passes.read(tmp_path)["two"].seconds == 61
-    assert due(tmp_path) == [ONE]
-
-    (tmp_path / "new.py").touch()
-    passes.note("one", passes.commit_under_test(tmp_path), 5, tmp_path)
-    assert due(tmp_path) == [ONE, TWO]
-
-    commit(tmp_path)
-    assert due(tmp_path) == [ONE, TWO]
 
 
 def took(**shares_of_the_room: float) -> dict[str, Pass]:
@@ -60,7 +29,8 @@ def test_successive_commits_take_every_shard_that_fits_once() -> None:
     turns = selection.turns(recorded)
     taken = [shard.name for commits in range(100, 100 + len(turns)) for shard in selection.in_turn(turns, commits)]
     assert taken
-    assert sorted(taken) == sorted(name for name, last in recorded.items() if last.seconds <= selection.ROOM)
+    timed = [shard.name for shard in SHARDS if shard.name in recorded]
+    assert sorted(taken) == sorted(name for name in timed if recorded[name].seconds <= selection.ROOM)
 
 
 def test_a_shard_is_found_by_name_or_number() -> None:

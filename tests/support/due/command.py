@@ -1,0 +1,112 @@
+"""Run the parts that are due, two at a time, note each pass at once, and end with the table of all parts."""
+
+import time
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from tests.support import passes
+from tests.support.due.clone import Clone, open_clone
+from tests.support.due.parts import PARTS, Part, has_passed
+from tests.support.lanes import Runner
+from tests.support.passes import CHANGED, Pass
+from tests.support.tree import ROOT
+
+#: Many parts use one core, or wait for machines.
+SIDE_BY_SIDE = 2
+#: Installs all packages first, since parts that run side by side would meet each other's apt.
+SETUP = Part("setup", ("setup", "images demo"))
+
+
+class Refusal(Exception):
+    """The run cannot begin; the message says what to do."""
+
+
+@dataclass
+class Run:
+    """One call of ``./run test due``."""
+
+    root: Path
+    clone: Clone
+    commit: str
+    runner: Runner
+    failed: list[str] = field(default_factory=list)
+
+    def play(self, parts: Sequence[Part]) -> None:
+        """Run parts; a failure of one stops no other."""
+        for part in parts:
+            if part.alone:
+                self._play_and_note(part)
+        others = [part for part in parts if not part.alone]
+        if others and self._passes(SETUP):
+            with ThreadPoolExecutor(SIDE_BY_SIDE) as pool:
+                list(pool.map(self._play_and_note, others))
+
+    def _play_and_note(self, part: Part) -> None:
+        began = time.monotonic()
+        if self._passes(part):
+            passes.note(part.name, self.commit, time.monotonic() - began, self.root)
+
+    def _passes(self, part: Part) -> bool:
+        if self.runner.interrupted:
+            return False
+        log = self.clone.log(part.name)
+        _say(f"{part.name} begins; its log is {log}")
+        with log.open("w") as output:
+            passed = all(self.clone.succeeds(command, output) for command in part.commands)
+        # The demo ends with 0 after Ctrl-C.
+        if self.runner.interrupted:
+            return False
+        if passed:
+            _say(f"{part.name} has passed")
+        else:
+            _say(f"{part.name} has FAILED; see {log}")
+            self.failed.append(part.name)
+        return passed
+
+
+def _say(text: str) -> None:
+    print(f"{time.strftime('%H:%M')} {text}", flush=True)
+
+
+def table(parts: Sequence[Part], passed: Mapping[str, Pass], failed: Sequence[str]) -> str:
+    """Return a line for each part, and the sum."""
+    lines = [f"{'part':<20}{'result':<8}{'commit':<10}{'date':<12}minutes"]
+    for part in parts:
+        if last := passed.get(part.name):
+            lines.append(f"{part.name:<20}{'passed':<8}{last.commit:<10}{last.date:<12}{last.seconds / 60:7.1f}")
+        else:
+            lines.append(f"{part.name:<20}{'FAILED' if part.name in failed else 'due'}")
+    minutes = sum(last.seconds for last in passed.values()) / 60
+    lines.append(f"{len(passed)} of {len(parts)} parts have passed. Their times add up to {minutes:.0f} minutes.")
+    return "\n".join(lines)
+
+
+def _valid_passes(parts: Sequence[Part], root: Path) -> dict[str, Pass]:
+    recorded = passes.read(root)
+    return {part.name: recorded[part.name] for part in parts if has_passed(part, recorded, root)}
+
+
+def run_due(names: Sequence[str], runner: Runner, root: Path = ROOT, parts: Sequence[Part] = PARTS) -> bool:
+    """Run the parts that are due, or only the named ones of them, and return whether those have passed.
+
+    Raises Refusal.
+    """
+    by_name = {part.name: part for part in parts}
+    if unknown := [name for name in names if name not in by_name]:
+        raise Refusal(f"there is no part '{unknown[0]}'; there are: {', '.join(by_name)}")
+    commit = passes.commit_under_test(root)
+    if commit.endswith(CHANGED):
+        raise Refusal("'due' tests a commit, and 'git status' shows changes; commit them first")
+    wanted = list(dict.fromkeys(names or by_name))
+    passed = _valid_passes(parts, root)
+    due = [by_name[name] for name in wanted if name not in passed]
+    failed: list[str] = []
+    if due and not runner.dry_run:
+        run = Run(root, open_clone(root, commit, fresh=not passed), commit, runner)
+        run.play(due)
+        failed = run.failed
+        passed = _valid_passes(parts, root)
+    print(f"\n{table(parts, passed, failed)}")
+    return all(name in passed for name in wanted)

@@ -1,0 +1,75 @@
+"""The parts that must pass on the commit of a release, and whether an earlier pass of a part still holds."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+
+from tests.support.passes import CHANGED, TABLE, Pass
+from tests.support.shards import SHARDS, shard_of
+from tests.support.tiers import PROMISES
+from tests.support.tree import git, git_succeeds
+
+#: Only the linters and the tests of conventions read these pages.
+PAGES = ("CONTRIBUTING.md", "docs/limits.md", "docs/development/")
+
+
+@dataclass(frozen=True)
+class Part:
+    """Commands of ``./run`` that pass or fail together."""
+
+    name: str
+    commands: tuple[str, ...]
+    #: The part installs packages, or users are promised its duration, so nothing runs beside it.
+    alone: bool = False
+    #: The part has the tests below these paths.
+    places: tuple[str, ...] = ()
+
+
+# The README's two commands come first, since each must get along with the few packages that it installs.
+DEMO = Part("demo", ("demo --once",), alone=True)
+QUICK = Part("quick", ("test",), alone=True)
+LINT = Part("lint", ("lint",))
+REST = Part("rest", ("test rest", "coverage-of-spec"))
+PARTS = (
+    DEMO,
+    QUICK,
+    REST,
+    *(Part(shard.name, (f"test shard {shard.name}",), places=shard.places) for shard in SHARDS),
+    LINT,
+    Part("ollama", ("test ollama",), places=("tests/ollama/",)),
+)
+
+
+def touches(path: str, part: Part, root: Path) -> bool:
+    """Return whether a change of a file can change the result of a part. In doubt, it can."""
+    if path == TABLE:
+        return False
+    if part in {LINT, QUICK}:
+        return True
+    if path.startswith(PAGES):
+        return part == REST
+    if not _has_only_tests(path, root):
+        return True
+    if part == REST:
+        return shard_of(path, is_repeat=False) is None or any(test.startswith(path) for test in PROMISES.values())
+    return path.startswith(part.places)
+
+
+def _has_only_tests(path: str, root: Path) -> bool:
+    """Return whether a file is a module of tests from which no other module imports."""
+    file = PurePosixPath(path)
+    if file.parts[0] != "tests" or not file.match("test_*.py"):
+        return False
+    imported = rf"^ *(from|import) .*\b{file.stem}\b"
+    return not git_succeeds(root, "grep", "--quiet", "--extended-regexp", imported, "--", "*.py")
+
+
+def has_passed(part: Part, passes: Mapping[str, Pass], root: Path) -> bool:
+    """Return whether a part has passed on the last commit, or on one that differs in nothing that touches the part."""
+    last = passes.get(part.name)
+    if last is None or last.commit.endswith(CHANGED):
+        return False
+    if not git_succeeds(root, "merge-base", "--is-ancestor", last.commit, "HEAD"):
+        return False
+    changed = git(root, "diff", "--name-only", "--no-renames", last.commit, "HEAD")
+    return not any(touches(path, part, root) for path in changed)
