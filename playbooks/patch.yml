@@ -41,6 +41,9 @@
         patch_out: "{{ patch_exclude | default([]) }}"
         patch_held: "{{ patch_holds | default([]) | map(attribute='name') | list }}"
         patch_left: "{{ (patch_out.split(',') if patch_out is string else patch_out) + patch_held }}"
+      register: patch_order
+      # A guest that an admin has excluded must not end the play for the other hosts.
+      failed_when: patch_order is failed and patch_order.details.kept_by | default("") != "admin"
       when: nanny.agent_id | default("") != ""
 
     - name: Patch without an agent

@@ -148,6 +148,21 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     assert '"status": 422' in done.stdout, done.stdout
 
 
+def test_an_excluded_guest_does_not_end_the_patch_playbook(
+    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path
+) -> None:
+    file = tmp_path / "nanny.yml"
+    file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url}))
+    (guest,) = admin.get("/api/proxmox/guests", params={"vmid": 1002}).json()["items"]
+    exclusion = f"/api/proxmox/guests/{guest['id']}/exclusion"
+    admin.put(exclusion).raise_for_status()
+    options = ["-i", str(file), "--limit", "web1002", "--verbose"]
+    done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options)
+    admin.delete(exclusion).raise_for_status()
+    assert '"kept_by": "admin"' in done.stdout, done.stdout
+    assert done.returncode == 0
+
+
 def test_a_relative_ca_file_is_beside_the_inventory(ansible: Ansible, fleet: Agent, tmp_path: Path) -> None:
     file = tmp_path / "nanny.yml"
     file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "ca_file": "ca.pem", "kinds": ["host"]}))
