@@ -11,7 +11,7 @@ from nanny_ops.installer import bundle, container, control_plane, options, uplin
 from nanny_ops.installer.answer import Invitation
 from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import MEMORY, Plan
-from nanny_ops.installer.control_plane import PROGRAM, ControlPlane, Installed
+from nanny_ops.installer.control_plane import ADMIN, PROGRAM, ControlPlane, Installed
 from nanny_ops.installer.host import Host
 from nanny_ops.installer.on_machine import ask_email
 from nanny_ops.installer.options import LEVELS, OF_CONTAINER, Options
@@ -43,8 +43,9 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         container.created(node, planned, terminal) if planned else nullcontext(),
     ):
         package = files.package()
-        # 'pct exec' and 'pct enter' do not search /usr/local/bin.
+        # 'pct exec' and 'pct enter' do not search /usr/local.
         plane.host.must("ln", "-sfn", PROGRAM, "/usr/bin/nanny-ops")
+        plane.host.must("ln", "-sfn", ADMIN, "/usr/sbin/nanny-ops-admin")
         if wanted.proxy is not None:
             proxy = planned.proxy if planned else uplink.proxy(node, wanted)
             uplink.set_for_apt(plane.host, proxy)
