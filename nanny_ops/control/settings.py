@@ -218,7 +218,8 @@ class Settings(BaseModel):
         description="URLs of registries at private addresses that the control plane may ask, separated by commas.",
     )
     application_checks: Switch = Field(
-        "off", description="Ask GitHub every six hours whether applications from community-scripts have newer versions."
+        "off",
+        description="Ask GitHub and Codeberg every six hours for newer versions of applications from community-scripts.",
     )
     cve_exploited_days: int = Field(
         7, ge=0, le=3650, description="Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline."

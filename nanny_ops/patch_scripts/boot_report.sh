@@ -77,5 +77,5 @@ report_old_kernels() {
     installed_kernels | cut -d ' ' -f 1 | sed '$d' | sed '$d' | grep -v -x -F -f "$work/needed-kernels" >"$work/old-kernels"
     [ "$(grep -c . "$work/old-kernels")" -gt 1 ] || return 0
     old=$(awk 'NR <= 5 { printf "%s%s", (NR > 1 ? ", " : ""), $0 } END { if (NR > 5) printf " and %d more", NR - 5 }' "$work/old-kernels")
-    caution old_kernels "$old" '' "Old kernels take up room: $old. --autoremove removes those that were not installed by hand."
+    caution old_kernels "$old" '' "Old kernels take up room: $old. A schedule with --autoremove removes those not installed by hand."
 }

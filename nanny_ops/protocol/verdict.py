@@ -210,7 +210,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "warning",
         "with an application left",
         "An application was not updated.",
-        f"{_SHOW} has the words of its updater. The next patch tries again.",
+        f"{_SHOW} says why.",
         "order",
     ),
     "not_verified": Code(

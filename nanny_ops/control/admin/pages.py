@@ -15,7 +15,7 @@ router = make_router()
 LABELS = {
     "survey_hours": "Check for updates every (hours)",
     "image_checks": "Ask registries for newer images",
-    "application_checks": "Ask GitHub for newer applications",
+    "application_checks": "Ask GitHub and Codeberg for newer applications",
     "patch_node_limit": "Patches at a time per node",
     "patch_storage_limit": "Patches at a time per storage",
     "patch_cluster_limit": "Patches at a time per cluster",

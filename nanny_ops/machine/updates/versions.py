@@ -95,7 +95,10 @@ def update_blocker(python_prefix: str = sys.prefix, run: Run = run) -> str:
     """Return why the agent may not update itself, with the command to use instead; empty if it may."""
     file = Path(python_prefix).resolve() / "pyvenv.cfg"
     if _owns(run, ["dpkg", "-S", str(file)]):
-        return "The package nanny-agent owns this installation: apt install --only-upgrade nanny-agent"
+        return (
+            "The package nanny-agent owns this installation. Upgrade it with ./run install or a new join command, "
+            "or from your own repository: apt install --only-upgrade nanny-agent"
+        )
     if _owns(run, ["rpm", "-qf", str(file)]):
         return "The package nanny-agent owns this installation: dnf upgrade nanny-agent"
     return "" if find(python_prefix) is not None else NO_VERSIONS

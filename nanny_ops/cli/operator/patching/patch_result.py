@@ -122,6 +122,10 @@ def _applications_left(order: PatchOperation) -> list[str]:
     if report.updater_results:
         quiet = [item for item in report.updater_results if item.why and item.why not in TROUBLE]
         return [item.describe(rolled_back=False) for item in quiet]
+    if order.verdict and order.verdict.reason("application_not_updated"):
+        return []
+    if order.run_updaters and report.updaters == []:
+        return ["The guest has no updater."]
     labels = [f"{item.name} {item.version}".rstrip() for item in report.updaters or ()]
     how = "A patch with --updaters runs its updater."
     if order.run_updaters:

@@ -96,12 +96,15 @@ options:
     description: Suspects of failed patches to install although a schedule holds them back.
     type: list
     elements: str
+    version_added: 0.5.0
   ignore_exclusion:
     description: Patch a guest that is named by its number although an admin has excluded it.
     type: bool
+    version_added: 0.5.0
   run_updaters:
     description: Also run the updaters of the applications in a guest, such as C(update) of community-scripts.
     type: bool
+    version_added: 0.5.0
   accept_outside_data:
     description: Projects and applications that are updated although no snapshot covers their data, without a rollback.
     type: list

@@ -87,7 +87,7 @@ argument_specs:
             type: int
           application_checks:
             description: >-
-              Ask GitHub every six hours whether applications from community-scripts have newer versions.
+              Ask GitHub and Codeberg every six hours for newer versions of applications from community-scripts.
             type: str
             choices: ["on", "off"]
           cve_exploited_days:
