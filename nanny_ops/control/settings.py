@@ -219,7 +219,7 @@ class Settings(BaseModel):
     )
     application_checks: Switch = Field(
         "off",
-        description="Ask GitHub and Codeberg every six hours for newer versions of applications from community-scripts.",
+        description="Ask GitHub and Codeberg every six hours for new releases of applications from community-scripts.",
     )
     cve_exploited_days: int = Field(
         7, ge=0, le=3650, description="Days from the fix of an exploited CVE until it is overdue; 0 sets no deadline."

@@ -42,7 +42,9 @@ SENTENCES = {
     "overwritten": "Local changes were overwritten: {names}.",
     "node_mismatch": "Perhaps too new for the node: {names}.",
     "driver_update": "New driver, which containers that use the GPU must match after the node's next boot: {names}.",
-    "old_kernels": "Old kernels take up room: {names}. A schedule with --autoremove removes those not installed by hand.",
+    "old_kernels": (
+        "Old kernels take up room: {names}. A schedule with --autoremove removes those not installed by hand."
+    ),
     "conffiles": "{files} to merge: {names}.",
 }
 #: The reasons to leave an application that are worth a sentence, and that no verdict has said.
