@@ -87,7 +87,7 @@ argument_specs:
             type: int
           application_checks:
             description: >-
-              Ask GitHub and Codeberg every six hours for newer versions of applications from community-scripts.
+              Ask GitHub and Codeberg every six hours for new releases of applications from community-scripts.
             type: str
             choices: ["on", "off"]
           cve_exploited_days:
