@@ -81,6 +81,7 @@ unrefreshed() {
     }
     /^ / { # the reason may continue over several lines
         if (!failed || weighs[failed] > 4 || /Hashes of |^ *- [A-Za-z0-9]*:|Last modification|Release file created/) next
+        if (continued && /^ *Unable to connect to /) next # apt 3 repeats the line before in fewer words
         if (continued && !index(why[failed], words($0))) why[failed] = words(why[failed] "; " words($0))
         else if (weighs[failed] < 4) { because(failed, words($0), 4); continued = 1 }
         next
