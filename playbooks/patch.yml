@@ -46,6 +46,11 @@
       failed_when: patch_order is failed and patch_order.details.kept_by | default("") != "admin"
       when: nanny.agent_id | default("") != ""
 
+    - name: Say why an excluded guest is not patched
+      ansible.builtin.debug:
+        msg: "{{ patch_order.msg }}"
+      when: patch_order.details.kept_by | default("") == "admin"
+
     - name: Patch without an agent
       ansible.builtin.include_role:
         name: nanny.ops.patch

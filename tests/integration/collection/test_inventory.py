@@ -156,10 +156,10 @@ def test_an_excluded_guest_does_not_end_the_patch_playbook(
     (guest,) = admin.get("/api/proxmox/guests", params={"vmid": 1002}).json()["items"]
     exclusion = f"/api/proxmox/guests/{guest['id']}/exclusion"
     admin.put(exclusion).raise_for_status()
-    options = ["-i", str(file), "--limit", "web1002", "--verbose"]
+    options = ["-i", str(file), "--limit", "web1002"]
     done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options)
     admin.delete(exclusion).raise_for_status()
-    assert '"kept_by": "admin"' in done.stdout, done.stdout
+    assert "web1002 is left alone" in done.stdout, done.stdout
     assert done.returncode == 0
 
 
