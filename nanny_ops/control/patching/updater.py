@@ -28,7 +28,7 @@ _NOT_THE_RELEASE = frozenset({"download_failed", "rate_limit", "refused", "inter
 def obstacle(tx: Tx, agent: Agent) -> str:
     """Return why an agent runs no updaters; empty if it does, or if its policy is not known."""
     if UPDATERS not in agent.features:
-        return f"The agent on {agent.hostname} is too old to run updaters. Update it with 'nanny-ops agent update'."
+        return f"The agent on {agent.hostname} is too old to run updaters. Upgrade it first."
     if (policy := policies.get_policy(tx, agent)) is not None and not policy.updaters:
         return f"The local policy of {agent.hostname} does not allow updaters. {how_to_allow_feature('updaters')}"
     return ""

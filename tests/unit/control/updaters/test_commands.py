@@ -85,9 +85,17 @@ def test_the_report_says_why_an_application_was_not_updated(site: Site) -> None:
 def test_the_result_and_the_report_name_an_agent_that_is_too_old_for_updaters(site: Site) -> None:
     features = [name for name in ANNOUNCED if name != "updaters"]
     site.sim.database.write_now(lambda tx: agent_store.change(tx, site.sim.machines["shop"].node, features=features))
-    assert "too old to run updaters" in words("nanny-ops patch shop --updaters --yes")
+    said = words("nanny-ops patch shop --updaters --yes")
+    assert "too old to run updaters" in said
+    assert "Not a package" not in said
     assert "too old to run updaters" in words(f"nanny-ops report {roll_out(site, UPDATERS)}")
     assert "too old" not in words("nanny-ops patch shop --yes")
+
+
+def test_a_guest_without_an_updater_says_so_only_if_one_was_asked_for(site: Site) -> None:
+    site.runs.clear()
+    assert "The guest has no updater." in words("nanny-ops patch shop --updaters --yes")
+    assert "updater" not in words("nanny-ops patch shop --yes")
 
 
 def test_the_pages_name_the_application(site: Site, fleet: TestClient) -> None:
