@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-#: The lines of an error that are kept, and their length.
-LINES, WIDTH = 8, 240
+#: The lines that are kept of each end of an error, and their length. A program's output ends with its complaint.
+LINES, WIDTH = 6, 240
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
@@ -23,4 +23,6 @@ def _write_errors(folder: Path, failed: list[pytest.TestReport]) -> None:
         for report in failed:
             lines = report.longreprtext.splitlines()
             errors = [line for line in lines if line.startswith("E ")] or lines[-LINES:]
-            print(report.nodeid, *(line[:WIDTH] for line in errors[:LINES]), sep="\n    ", file=file)
+            if len(errors) > 2 * LINES:
+                errors = [*errors[:LINES], "...", *errors[-LINES:]]
+            print(report.nodeid, *(line[:WIDTH] for line in errors), sep="\n    ", file=file)
