@@ -11,6 +11,8 @@ TABLE = "tests/passes.tsv"
 HEADER = "part\tcommit\tdate\tseconds"
 #: Follows the commit of a run in a tree with uncommitted changes, which proves nothing about that commit.
 CHANGED = "+changes"
+#: Follows the commit of a shard that ran by itself. Cached images would hide that one can no longer be made.
+CACHED = "+cache"
 
 
 @dataclass(frozen=True)

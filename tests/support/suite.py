@@ -193,7 +193,7 @@ def run_shards(shards: Sequence[Shard], options: Sequence[str], runner: Runner) 
         if not passed:
             failed.append(f"shard {shard.name}")
         elif not options and not runner.dry_run:
-            passes.note(shard.name, commit, time.monotonic() - began)
+            passes.note(shard.name, commit + passes.CACHED, time.monotonic() - began)
     return failed
 
 

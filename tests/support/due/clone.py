@@ -1,6 +1,7 @@
 """The clone in which the parts run: new and with empty caches at first, and kept while the run goes on."""
 
 import os
+import shutil
 import subprocess
 import tempfile
 from dataclasses import dataclass
@@ -27,6 +28,12 @@ class Clone:
 
     def log(self, name: str) -> Path:
         return self.folder / f"{name}.log"
+
+    def remove_packages(self) -> None:
+        """Remove the Python packages that earlier parts have installed."""
+        packages = self.tree / ".venv"
+        if packages.exists():
+            shutil.rmtree(packages)
 
     def succeeds(self, command: str, output: IO[str]) -> bool:
         """Run a command of ``./run``. With ``CI``, a skip is a failure, so that it cannot count as a pass."""

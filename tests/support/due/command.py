@@ -37,6 +37,7 @@ class Run:
         """Run parts; a failure of one stops no other."""
         for part in parts:
             if part.alone:
+                self.clone.remove_packages()
                 self._play_and_note(part)
         others = [part for part in parts if not part.alone]
         if others and self._passes(SETUP):

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from tests.support.passes import CHANGED, TABLE, Pass
+from tests.support.passes import CACHED, CHANGED, TABLE, Pass
 from tests.support.shards import SHARDS, shard_of
 from tests.support.tiers import PROMISES
 from tests.support.tree import git, git_succeeds
@@ -19,13 +19,13 @@ class Part:
 
     name: str
     commands: tuple[str, ...]
-    #: The part installs packages, or users are promised its duration, so nothing runs beside it.
+    #: The part must get along with the packages that it installs, in a promised time, so nothing runs beside it.
     alone: bool = False
     #: The part has the tests below these paths.
     places: tuple[str, ...] = ()
 
 
-# The README's two commands come first, since each must get along with the few packages that it installs.
+# The README's two commands.
 DEMO = Part("demo", ("demo --once",), alone=True)
 QUICK = Part("quick", ("test",), alone=True)
 LINT = Part("lint", ("lint",))
@@ -67,7 +67,7 @@ def _has_only_tests(path: str, root: Path) -> bool:
 def has_passed(part: Part, passes: Mapping[str, Pass], root: Path) -> bool:
     """Return whether a part has passed on the last commit, or on one that differs in nothing that touches the part."""
     last = passes.get(part.name)
-    if last is None or last.commit.endswith(CHANGED):
+    if last is None or last.commit.endswith((CHANGED, CACHED)):
         return False
     if not git_succeeds(root, "merge-base", "--is-ancestor", last.commit, "HEAD"):
         return False

@@ -100,6 +100,16 @@ def test_a_failure_stops_no_other_part_and_only_its_own_stays_due(
     assert take_calls(root) == ["more", "one"]
 
 
+def test_a_part_that_runs_alone_finds_no_packages_of_other_parts(root: Path) -> None:
+    assert due(root, "two")
+    packages = root / clone.LINK / "tree/.venv"
+    packages.mkdir()
+    assert due(root, "one")
+    assert packages.exists()
+    assert due(root, "first")
+    assert not packages.exists()
+
+
 def test_a_run_goes_on_after_an_interruption_which_is_no_pass(root: Path, runner: Runner) -> None:
     assert due(root, "two")
     folder = (root / clone.LINK).resolve()
@@ -137,8 +147,8 @@ def test_a_mended_test_repeats_only_its_part_unless_another_module_imports_it(ro
     assert take_calls(root) == ["first", "more", "one", "two"]
 
 
-@pytest.mark.parametrize("proven", ["0123abcd", "HEAD" + passes.CHANGED])
-def test_a_pass_of_an_unknown_commit_or_with_changes_does_not_count(root: Path, proven: str) -> None:
+@pytest.mark.parametrize("proven", ["0123abcd", "HEAD" + passes.CHANGED, "HEAD" + passes.CACHED])
+def test_a_pass_of_an_unknown_commit_or_outside_the_clone_does_not_count(root: Path, proven: str) -> None:
     passes.note("two", proven, 5, root)
     assert due(root, "two")
     assert take_calls(root) == ["two"]

@@ -52,7 +52,7 @@ def test_only_a_whole_shard_that_passes_is_noted(
     monkeypatch.setattr(passes, "commit_under_test", lambda: "0123abcd")
     monkeypatch.setattr(passes, "note", lambda name, commit, _seconds: written.append((name, commit)))
     failed = suite.run_shards(SHARDS[:1], options, Runner(dry_run=dry_run))
-    assert written == ([(SHARDS[0].name, "0123abcd")] if noted else [])
+    assert written == ([(SHARDS[0].name, "0123abcd+cache")] if noted else [])
     assert bool(failed) is (code != 0)
     assert os.environ["CI"] == "true"
 
