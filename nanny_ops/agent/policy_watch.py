@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import logging
+import random
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -10,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
+from nanny_ops.agent import backoff
 from nanny_ops.agent.context import Context
 from nanny_ops.errors import MachineError, NannyError, Rejected, SettingsError
 from nanny_ops.machine.interface.verbs import DescribeHelper, ReadPrivileges
@@ -24,8 +26,10 @@ PATH = "/api/agent-policy"
 POLL_INTERVAL = 5.0
 #: Seconds for which a file must be unchanged before it is read: a partial file may allow too much.
 SETTLED = 1.0
-#: Seconds until the jobs' token is read again, which starts the helper; the same after a failure; and its time limit.
-TOKEN_INTERVAL, TOKEN_RETRY, TOKEN_DEADLINE = 3600.0, 300.0, 30.0
+#: Seconds until the jobs' token is read again, which starts the helper, and the time limit of that.
+TOKEN_INTERVAL, TOKEN_DEADLINE = 3600.0, 30.0
+#: The first and the longest delay after a failure. A join waits only two minutes for a healthy agent.
+TOKEN_RETRY_FIRST, TOKEN_RETRY_CAP = 10.0, 300.0
 #: Seconds after which a requested reading is repeated, with the slow data that it has left out. Proxmox VE lists a
 #: guest as running for up to ten seconds after it has stopped.
 STATUS_LAG = 12.0
@@ -58,6 +62,7 @@ class PolicyWatch:
         ``proxmox_error`` returns why nothing of Proxmox VE is read.
         """
         self._helper, self._token_due, self._proxmox_error = helper, 0.0, proxmox_error
+        self._token_failures = 0
         _warn(context.policy)
         self._context, self._named, self._users, self._clock = context, named, users, clock
         self._mark, _ = _stat(context.policy_file)
@@ -146,8 +151,11 @@ class PolicyWatch:
             async with asyncio.timeout(TOKEN_DEADLINE):
                 surplus = await self._read_surplus()
                 token = await self._read_token()
+            self._token_failures = 0
         except (MachineError, TimeoutError) as error:
-            self._token_due = self._clock() + TOKEN_RETRY
+            wait = backoff.delay(self._token_failures, random.random, first=TOKEN_RETRY_FIRST, cap=TOKEN_RETRY_CAP)
+            self._token_due = self._clock() + wait
+            self._token_failures += 1
             token = JobToken(state="unknown", reason=(str(error) or "They were not read in time.")[:1024])
         if (token, surplus) != (self._context.job_token, self._context.surplus_privileges):
             self._context, self._reported = replace(self._context, job_token=token, surplus_privileges=surplus), False

@@ -13,6 +13,7 @@ import pytest
 from nanny_ops.agent import policy_watch
 from nanny_ops.agent.context import Context
 from nanny_ops.agent.policy_watch import PATH, PolicyWatch
+from nanny_ops.cli.node.join.first_updates import FIRST_REPORT
 from nanny_ops.errors import HelperAway
 from nanny_ops.machine.interface.verbs import DescribeHelper, HelperFacts, ProxmoxAccess, ReadPrivileges
 from nanny_ops.machine.trust import policy
@@ -174,6 +175,30 @@ def test_the_token_of_the_helper_is_reported_with_the_policy(
     owner.live(lambda: owner.watch.on_question("policy", lambda _name: None), 1)
     assert owner.told()[0]["job_token"]["state"] == state
     assert [given.job_token and given.job_token.state for given in owner.user.given] == [state]
+
+
+def test_a_token_that_was_not_read_is_read_again_while_a_join_waits(
+    owner: Owner, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[float] = []
+
+    def describe(_verb: DescribeHelper) -> HelperFacts:
+        asked.append(owner.now)
+        if len(asked) == 1:
+            raise HelperAway("It was being restarted.")
+        return HelperFacts(version="1", protocol=1, keys=[], keys_from="", policy=None, job_token_id="")
+
+    def clock() -> float:
+        owner.now += 1
+        return owner.now
+
+    monkeypatch.setattr(policy_watch, "POLL_INTERVAL", 0.001)
+    machine = FakeMachineClient(tmp_path)
+    machine.answers[DescribeHelper] = describe
+    owner.watch = PolicyWatch(replace(owner.context, machine=machine), str(owner.file), [], clock, helper=True)
+    owner.live(lambda: None, 2)
+    assert [told["job_token"]["state"] for told in owner.told()] == ["unknown", "missing"]
+    assert asked[1] - asked[0] < FIRST_REPORT - 2 * policy_watch.TOKEN_DEADLINE
 
 
 def test_requested_collection_is_repeated_after_the_proxmox_status_lag(
