@@ -11,6 +11,8 @@ from tests.support.tree import git, git_succeeds
 
 #: Only the linters and the tests of conventions read these pages.
 PAGES = ("CONTRIBUTING.md", "docs/limits.md", "docs/development/")
+#: In the message of a mend, this names the parts whose result it can change.
+TRAILER = "Touches"
 
 
 @dataclass(frozen=True)
@@ -71,5 +73,14 @@ def has_passed(part: Part, passes: Mapping[str, Pass], root: Path) -> bool:
         return False
     if not git_succeeds(root, "merge-base", "--is-ancestor", last.commit, "HEAD"):
         return False
-    changed = git(root, "diff", "--name-only", "--no-renames", last.commit, "HEAD")
-    return not any(touches(path, part, root) for path in changed)
+    later = git(root, "rev-list", f"{last.commit}..HEAD")
+    return not any(_is_touched_by(commit, part, root) for commit in later)
+
+
+def _is_touched_by(commit: str, part: Part, root: Path) -> bool:
+    """Return whether a commit can change the result of a part: as its trailer says, or else as its files do."""
+    named = " ".join(git(root, "show", "--no-patch", f"--format=%(trailers:key={TRAILER},valueonly)", commit)).split()
+    if named:
+        return part in {LINT, QUICK} or part.name in named
+    changed = git(root, "diff", "--name-only", "--no-renames", f"{commit}^", commit)
+    return any(touches(path, part, root) for path in changed)

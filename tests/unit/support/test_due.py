@@ -29,11 +29,11 @@ mkdir -p "$XDG_CACHE_HOME/image"
 """
 
 
-def commit(root: Path, path: str, text: str = "") -> None:
+def commit(root: Path, path: str, text: str = "", message: str = "Change") -> None:
     (root / path).parent.mkdir(parents=True, exist_ok=True)
     (root / path).write_text(text)
     git(root, "add", "--all")
-    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message=Change")
+    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message", message)
 
 
 @pytest.fixture
@@ -143,6 +143,19 @@ def test_a_mended_test_repeats_only_its_part_unless_another_module_imports_it(ro
     assert (root / clone.LINK / "tree/tests/two/test_mended.py").exists()
 
     commit(root, "tests/two/test_shared.py")
+    assert due(root)
+    assert take_calls(root) == ["first", "more", "one", "two"]
+
+
+def test_a_mend_repeats_the_parts_that_it_names_and_hides_no_other_change(root: Path) -> None:
+    assert due(root)
+    take_calls(root)
+    commit(root, "nanny_ops/mended.py", message="Mend\n\nTouches: two")
+    assert due(root)
+    assert take_calls(root) == ["two"]
+
+    commit(root, "nanny_ops/new.py")
+    commit(root, "nanny_ops/mended_too.py", message="Mend\n\nTouches: two")
     assert due(root)
     assert take_calls(root) == ["first", "more", "one", "two"]
 
