@@ -5,6 +5,7 @@ loss of power, NAME that of the cgroups. Without them two machines would share t
 them, and each systemd would clear out the other's.
 """
 
+import errno
 import os
 import signal
 import subprocess
@@ -59,9 +60,22 @@ def clear(name: str) -> None:
         time.sleep(0.05)
     for group in groups(name):
         for directory in sorted((path for path in group.rglob("*") if path.is_dir()), reverse=True):
-            directory.rmdir()
+            _remove(directory, deadline)
         if group.is_dir():
+            _remove(group, deadline)
+
+
+def _remove(group: Path, deadline: float) -> None:
+    """Remove a group that lists no process. The kernel keeps it busy until the last thread has exited."""
+    while True:
+        try:
             group.rmdir()
+        except OSError as error:
+            if error.errno != errno.EBUSY or time.monotonic() > deadline:
+                raise MachineError(f"{group} cannot be removed: {error.strerror}.") from error
+            time.sleep(0.05)
+        else:
+            return
 
 
 def _listed(file: Path) -> set[int]:

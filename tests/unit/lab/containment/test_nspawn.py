@@ -1,9 +1,11 @@
 """What can be said of a machine's control groups without a machine."""
 
+import errno
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.errors import MachineError
 from nanny_ops.lab.containment import nspawn
 
 
@@ -42,3 +44,30 @@ def test_empty_groups_are_removed(hierarchy: Path) -> None:
     (hierarchy / "nm-2").mkdir()
     nspawn.clear("nm-1")
     assert [path.name for path in hierarchy.iterdir() if path.is_dir()] == ["nm-2"]
+
+
+def keep_busy(monkeypatch: pytest.MonkeyPatch, times: int) -> None:
+    """Refuse to remove a group, as the kernel does while a killed process exits."""
+    remove, refusals = Path.rmdir, [OSError(errno.EBUSY, "Device or resource busy")] * times
+
+    def rmdir(group: Path) -> None:
+        if refusals:
+            raise refusals.pop()
+        remove(group)
+
+    monkeypatch.setattr(Path, "rmdir", rmdir)
+
+
+def test_a_group_is_removed_when_its_last_thread_has_exited(hierarchy: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (hierarchy / "nm-1/payload").mkdir(parents=True)
+    keep_busy(monkeypatch, 2)
+    nspawn.clear("nm-1")
+    assert not (hierarchy / "nm-1").exists()
+
+
+def test_a_group_that_stays_busy_is_named(hierarchy: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (hierarchy / "nm-1/payload").mkdir(parents=True)
+    keep_busy(monkeypatch, 1)
+    monkeypatch.setattr(nspawn, "CLEARING", -1)
+    with pytest.raises(MachineError, match="payload cannot be removed"):
+        nspawn.clear("nm-1")
