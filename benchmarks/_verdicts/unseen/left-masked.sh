@@ -7,6 +7,8 @@ setup() {
     package shop 1.1 'Depends: nginx'; file /usr/share/site/style.css <<<'body { margin: 0 }'; offer
     repack nginx-common; rm -f "$tree/DEBIAN/triggers"
     script postinst 'systemctl stop nginx' 'systemctl --quiet mask nginx' 'systemctl start nginx || true'
+    # A version of its own: a night would hold back the one that has broken the guest of default-site-returns.
+    sed -i 's/^Version: .*/&.1/' "$tree/DEBIAN/control"
     sed -i 's/nginx (<< [^)]*), //; s/, nginx (<< [^)]*)//' "$tree/DEBIAN/control"; offer
     offer_again zlib1g
 }
