@@ -22,7 +22,8 @@ PROTECTED = {"mode": "apply", "protect": "prefer-snapshot"}
 @pytest.fixture
 def sim(database: Database, now: datetime) -> SimulatedFleet:
     made = SimulatedFleet(database, now)
-    made.add_cluster("c", ["pve1"], dict.fromkeys(("a1", "b2", "c3"), ""))
+    # Tests count these names in a text whose links have random ids, so no name may be hexadecimal.
+    made.add_cluster("c", ["pve1"], dict.fromkeys(("x1", "y2", "z3"), ""))
     return made
 
 
@@ -39,54 +40,54 @@ def text_of(report: WorkReport) -> str:
 
 
 def test_guests_with_the_same_warning_are_one_item_with_its_reason_and_are_not_named_again(sim: SimulatedFleet) -> None:
-    sim.machines["a1"].reboot_required = sim.machines["b2"].reboot_required = None
+    sim.machines["x1"].reboot_required = sim.machines["y2"].reboot_required = None
     report = play(sim, reboot="if-required")
     text = text_of(report)
-    assert "- a1, b2: perhaps in need of a reboot\n  There was no reboot, since the system does not report" in text
-    assert ([text.count(name) for name in ("a1", "b2", "c3")], report.severity) == ([1, 1, 1], "warning")
+    assert "- x1, y2: perhaps in need of a reboot\n  There was no reboot, since the system does not report" in text
+    assert ([text.count(name) for name in ("x1", "y2", "z3")], report.severity) == ([1, 1, 1], "warning")
     assert [len(section.items) for section in report.sections[:2]] == [2, 3], "programs still get each by itself"
 
 
 def test_a_guest_with_several_warnings_and_a_note_is_one_item_that_has_them_all(sim: SimulatedFleet) -> None:
-    guest = sim.machines["b2"]
+    guest = sim.machines["y2"]
     guest.reboot_required, guest.protection = True, Protection(why_not="Its storage has no snapshots.")
     left = [RemainingPackage(name="php", old_version="1", version="2", why="kept_back", security=True)]
     guest.reported = {"left": left, "conffiles": ["/etc/ssh/sshd_config"]}
     text = text_of(play(sim))
-    assert "b2 (container 101 on pve1): patched unprotected, needs a reboot, security updates left" in text
-    assert ["no snapshots" in text, "left: php" in text, "sshd_config" in text, text.count("b2")] == [True] * 3 + [1]
+    assert "y2 (container 101 on pve1): patched unprotected, needs a reboot, security updates left" in text
+    assert ["no snapshots" in text, "left: php" in text, "sshd_config" in text, text.count("y2")] == [True] * 3 + [1]
     assert "2 had a snapshot, 1 had no protection." in text
 
 
 def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> None:
     assert "No check has shown the services to be healthy." in text_of(play(sim))
-    sim.machines["a1"].reported = {"watch": Watch(result="healthy")}
+    sim.machines["x1"].reported = {"watch": Watch(result="healthy")}
     text = text_of(play(sim))
     assert "as healthy as before on 1 of 3." in text
-    assert "a1, b2, c3: updates not known" in text
+    assert "x1, y2, z3: updates not known" in text
 
 
 def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:
     seen = [tracking.Sighting("backup_failed", "c", f"guest-{n}", f"g{n}", "", "It failed.") for n in (100, 101)]
     sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
-    sim.machines["a1"].protection = Protection(kind="backup", ours=True)
+    sim.machines["x1"].protection = Protection(kind="backup", ours=True)
     assert "1 finding is open. Failed backup: g101" in text_of(play(sim))
 
 
 def test_many_lines_on_what_is_unknown_are_not_merged_like_guests(sim: SimulatedFleet) -> None:
-    seen = [tracking.Sighting(kind, "c", "guest-100", "a1", "", None) for kind in TOPICS if kind != "no_schedule"]
+    seen = [tracking.Sighting(kind, "c", "guest-100", "x1", "", None) for kind in TOPICS if kind != "no_schedule"]
     sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
-    assert text_of(play(sim)).count("not known for a1.") == len(seen)
+    assert text_of(play(sim)).count("not known for x1.") == len(seen)
 
 
 def test_a_version_that_the_clone_did_not_get_is_not_blamed_on_a_canary(sim: SimulatedFleet) -> None:
     left = [RemainingPackage(name="notes", why="newer_than_tested")]
-    sim.machines["a1"].reported = {"left": left, "rehearsal": Rehearsal(result="passed")}
+    sim.machines["x1"].reported = {"left": left, "rehearsal": Rehearsal(result="passed")}
     assert "Left, since its clone did not get that version: notes." in text_of(play(sim))
 
 
 def test_a_plan_that_awaits_approval_is_not_the_last_run(sim: SimulatedFleet) -> None:
-    play(sim, select={"names": ["a1"]}, all=False)
+    play(sim, select={"names": ["x1"]}, all=False)
     plan = sim.start(name="plan", approvers=1)
     for _ in ("while it waits", "after it was given up"):
         found, _ = sim.database.read_now(lambda tx: report_service.page(tx, PERSON, 10, 0))
