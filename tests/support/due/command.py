@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.support import passes
 from tests.support.due.clone import Clone, open_clone
-from tests.support.due.parts import PARTS, Part, has_passed
+from tests.support.due.parts import PARTS, Part, valid_passes
 from tests.support.lanes import Runner
 from tests.support.passes import CHANGED, Pass
 from tests.support.tree import ROOT
@@ -84,11 +84,6 @@ def table(parts: Sequence[Part], passed: Mapping[str, Pass], failed: Sequence[st
     return "\n".join(lines)
 
 
-def _valid_passes(parts: Sequence[Part], root: Path) -> dict[str, Pass]:
-    recorded = passes.read(root)
-    return {part.name: recorded[part.name] for part in parts if has_passed(part, recorded, root)}
-
-
 def run_due(names: Sequence[str], runner: Runner, root: Path = ROOT, parts: Sequence[Part] = PARTS) -> bool:
     """Run the parts that are due, or only the named ones of them, and return whether those have passed.
 
@@ -101,13 +96,13 @@ def run_due(names: Sequence[str], runner: Runner, root: Path = ROOT, parts: Sequ
     if commit.endswith(CHANGED):
         raise Refusal("'due' tests a commit, and 'git status' shows changes; commit them first")
     wanted = list(dict.fromkeys(names or by_name))
-    passed = _valid_passes(parts, root)
+    passed = valid_passes(parts, root)
     due = [by_name[name] for name in wanted if name not in passed]
     failed: list[str] = []
     if due and not runner.dry_run:
         run = Run(root, open_clone(root, commit, fresh=not passed), commit, runner)
         run.play(due)
         failed = run.failed
-        passed = _valid_passes(parts, root)
+        passed = valid_passes(parts, root)
     print(f"\n{table(parts, passed, failed)}")
     return all(name in passed for name in wanted)

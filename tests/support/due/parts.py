@@ -1,10 +1,10 @@
 """The parts that must pass on the commit of a release, and whether an earlier pass of a part still holds."""
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from tests.support.passes import CACHED, CHANGED, TABLE, Pass
+from tests.support.passes import CACHED, CHANGED, TABLE, Pass, read
 from tests.support.shards import SHARDS, shard_of
 from tests.support.tiers import PROMISES
 from tests.support.tree import git, git_succeeds
@@ -66,21 +66,39 @@ def _has_only_tests(path: str, root: Path) -> bool:
     return not git_succeeds(root, "grep", "--quiet", "--extended-regexp", imported, "--", "*.py")
 
 
-def has_passed(part: Part, passes: Mapping[str, Pass], root: Path) -> bool:
-    """Return whether a part has passed on the last commit, or on one that differs in nothing that touches the part."""
-    last = passes.get(part.name)
-    if last is None or last.commit.endswith((CHANGED, CACHED)):
-        return False
-    if not git_succeeds(root, "merge-base", "--is-ancestor", last.commit, "HEAD"):
-        return False
-    later = git(root, "rev-list", f"{last.commit}..HEAD")
-    return not any(_is_touched_by(commit, part, root) for commit in later)
+def valid_passes(parts: Sequence[Part], root: Path) -> dict[str, Pass]:
+    """Return the recorded passes that no later commit has touched, by the names of their parts."""
+    recorded = read(root)
+    touched_since: dict[str, set[Part]] = {}
+    valid = {}
+    for part in parts:
+        last = recorded.get(part.name)
+        if last is None or last.commit.endswith((CHANGED, CACHED)):
+            continue
+        if last.commit not in touched_since:
+            touched_since[last.commit] = _touched_since(last.commit, parts, root)
+        if part not in touched_since[last.commit]:
+            valid[part.name] = last
+    return valid
 
 
-def _is_touched_by(commit: str, part: Part, root: Path) -> bool:
-    """Return whether a commit can change the result of a part: as its trailer says, or else as its files do."""
-    named = " ".join(git(root, "show", "--no-patch", f"--format=%(trailers:key={TRAILER},valueonly)", commit)).split()
-    if named:
-        return part in {LINT, QUICK} or part.name in named
+def _touched_since(commit: str, parts: Sequence[Part], root: Path) -> set[Part]:
+    if not git_succeeds(root, "merge-base", "--is-ancestor", commit, "HEAD"):
+        return set(parts)
+    touched: set[Part] = set()
+    for later in git(root, "rev-list", f"{commit}..HEAD"):
+        touched |= _touched_by(later, set(parts) - touched, {part.name for part in parts}, root)
+    return touched
+
+
+def _touched_by(commit: str, parts: set[Part], known: set[str], root: Path) -> set[Part]:
+    """Return the parts whose result a commit can change: as its trailer says, or else as its files do.
+
+    A trailer with a name that is not known counts as none, since it may have meant any part.
+    """
+    trailers = git(root, "show", "--no-patch", f"--format=%(trailers:key={TRAILER},valueonly)", commit)
+    named = set(" ".join(trailers).replace(",", " ").split())
+    if named and named <= known:
+        return {part for part in parts if part in {LINT, QUICK} or part.name in named}
     changed = git(root, "diff", "--name-only", "--no-renames", f"{commit}^", commit)
-    return any(touches(path, part, root) for path in changed)
+    return {part for part in parts if any(touches(path, part, root) for path in changed)}

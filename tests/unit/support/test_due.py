@@ -160,6 +160,17 @@ def test_a_mend_repeats_the_parts_that_it_names_and_hides_no_other_change(root: 
     assert take_calls(root) == ["first", "more", "one", "two"]
 
 
+@pytest.mark.parametrize(
+    ("named", "again"), [("one, two", ["more", "one", "two"]), ("two onr", ["first", "more", "one", "two"])]
+)
+def test_a_comma_or_a_misspelt_name_in_the_trailer_spares_no_part(root: Path, named: str, again: list[str]) -> None:
+    assert due(root)
+    take_calls(root)
+    commit(root, "nanny_ops/mended.py", message=f"Mend\n\nTouches: {named}")
+    assert due(root)
+    assert take_calls(root) == again
+
+
 @pytest.mark.parametrize("proven", ["0123abcd", "HEAD" + passes.CHANGED, "HEAD" + passes.CACHED])
 def test_a_pass_of_an_unknown_commit_or_outside_the_clone_does_not_count(root: Path, proven: str) -> None:
     passes.note("two", proven, 5, root)
