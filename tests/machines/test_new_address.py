@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.lab.guests.demo_guest import prepared_image
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
+from tests.fakes.receiver import Mailbox
 from tests.machines import new_cluster
 from tests.machines.conftest import need_machines
 from tests.machines.root_shell import REPORT, Shell
@@ -29,6 +30,13 @@ sed -i -e 's/^PoolOffset=.*/PoolOffset={POOL + POOL_SIZE}/' -e 's/^PoolSize=.*/P
 systemctl restart systemd-networkd
 pct exec {CONTAINER} -- sh -c 'ip address flush dev eth0; systemctl restart systemd-networkd'
 """
+PLANES_STATE = "ip route; journalctl --unit='nanny-*' --output=short --lines=60"
+
+
+def announcements(mailbox: Mailbox) -> list[str]:
+    """Return the mails that tell of the new address. Messages that wait together are one mail, with one subject."""
+    texts = (f"{mail['Subject']}\n{mail.get_body(('plain',)).get_content()}" for mail in mailbox.mails)
+    return [text for text in texts if "address changed" in text]
 
 
 def test_a_new_lease_is_followed_announced_and_taken_over(tmp_path_factory: pytest.TempPathFactory) -> None:
@@ -82,14 +90,13 @@ def test_a_new_lease_is_followed_announced_and_taken_over(tmp_path_factory: pyte
         )
         assert node("cat /etc/nanny-ops/agent.toml /etc/nanny-ops/ca.pem") == trusted
         assert new in node("nanny-agent status")
-        until(
-            lambda: any("address changed" in mail["Subject"] for mail in mailbox.mails),
+        (text,) = until(
+            lambda: announcements(mailbox),
             "it is announced",
             seconds=REPORT,
             pause=3,
+            log=lambda: f"{[mail['Subject'] for mail in mailbox.mails]}\n{plane(PLANES_STATE)}",
         )
-        (mail,) = (mail for mail in mailbox.mails if "address changed" in mail["Subject"])
-        text = mail.get_body(("plain",)).get_content()
         assert f"https://{new}:8443/console" in text
         assert f"https://{former}:" not in text
 
