@@ -1,7 +1,8 @@
 """The parts that must pass on the commit of a release, and whether an earlier pass of a part still holds."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 
 from tests.support.passes import CACHED, CHANGED, TABLE, Pass, read
@@ -42,15 +43,19 @@ PARTS = (
 )
 
 
-def touches(path: str, part: Part, root: Path) -> bool:
-    """Return whether a change of a file can change the result of a part. In doubt, it can."""
+def touched_by_file(path: str, parts: Collection[Part], root: Path) -> set[Part]:
+    """Return the parts whose result a change of a file can change. In doubt, it can."""
     if path == TABLE:
-        return False
-    if part in {LINT, QUICK}:
-        return True
+        return set()
     if path.startswith(PAGES):
-        return part == REST
+        return {LINT, QUICK, REST} & set(parts)
     if not _has_only_tests(path, root):
+        return set(parts)
+    return {part for part in parts if _collects(part, path)}
+
+
+def _collects(part: Part, path: str) -> bool:
+    if part in {LINT, QUICK}:
         return True
     if part == REST:
         return shard_of(path, is_repeat=False) is None or any(test.startswith(path) for test in PROMISES.values())
@@ -69,36 +74,31 @@ def _has_only_tests(path: str, root: Path) -> bool:
 def valid_passes(parts: Sequence[Part], root: Path) -> dict[str, Pass]:
     """Return the recorded passes that no later commit has touched, by the names of their parts."""
     recorded = read(root)
-    touched_since: dict[str, set[Part]] = {}
+    touched_by = cache(partial(_touched_by_commit, parts=parts, root=root))
     valid = {}
     for part in parts:
         last = recorded.get(part.name)
         if last is None or last.commit.endswith((CHANGED, CACHED)):
             continue
-        if last.commit not in touched_since:
-            touched_since[last.commit] = _touched_since(last.commit, parts, root)
-        if part not in touched_since[last.commit]:
+        if not git_succeeds(root, "merge-base", "--is-ancestor", last.commit, "HEAD"):
+            continue
+        if not any(part in touched_by(commit) for commit in git(root, "rev-list", f"{last.commit}..HEAD")):
             valid[part.name] = last
     return valid
 
 
-def _touched_since(commit: str, parts: Sequence[Part], root: Path) -> set[Part]:
-    if not git_succeeds(root, "merge-base", "--is-ancestor", commit, "HEAD"):
-        return set(parts)
-    touched: set[Part] = set()
-    for later in git(root, "rev-list", f"{commit}..HEAD"):
-        touched |= _touched_by(later, set(parts) - touched, {part.name for part in parts}, root)
-    return touched
-
-
-def _touched_by(commit: str, parts: set[Part], known: set[str], root: Path) -> set[Part]:
+def _touched_by_commit(commit: str, parts: Sequence[Part], root: Path) -> set[Part]:
     """Return the parts whose result a commit can change: as its trailer says, or else as its files do.
 
     A trailer with a name that is not known counts as none, since it may have meant any part.
     """
     trailers = git(root, "show", "--no-patch", f"--format=%(trailers:key={TRAILER},valueonly)", commit)
     named = set(" ".join(trailers).replace(",", " ").split())
-    if named and named <= known:
+    if named and named <= {part.name for part in parts}:
         return {part for part in parts if part in {LINT, QUICK} or part.name in named}
-    changed = git(root, "diff", "--name-only", "--no-renames", f"{commit}^", commit)
-    return {part for part in parts if any(touches(path, part, root) for path in changed)}
+    touched: set[Part] = set()
+    for path in git(root, "diff", "--name-only", "--no-renames", f"{commit}^", commit):
+        touched |= touched_by_file(path, parts, root)
+        if len(touched) == len(parts):
+            break
+    return touched

@@ -205,7 +205,7 @@ def test_an_unknown_part_and_uncommitted_changes_are_refused(root: Path) -> None
     ],
 )
 def test_which_parts_a_file_touches(root: Path, path: str, touched: set[str]) -> None:
-    assert {part.name for part in PARTS if parts.touches(path, part, root)} == touched
+    assert {part.name for part in parts.touched_by_file(path, PARTS, root)} == touched
 
 
 def test_the_parts_have_every_shard_and_all_that_ci_runs() -> None:
