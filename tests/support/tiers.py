@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 import pytest
 
@@ -89,10 +89,13 @@ def suite_of(nodeid: str) -> str:
     return next((suite for suite in SUITES if suite in nodeid.partition("[")[2]), "")
 
 
-def is_quick(nodeid: str, marks: Iterable[str]) -> bool:
-    """Return whether ``./run test`` has a test that is in no shard. A unit test is quick until it is found slow."""
+def is_quick(nodeid: str, marks: Collection[str]) -> bool:
+    """Return whether ``./run test`` has a test that is in no shard.
+
+    A unit test is quick until it is found slow; that of a safeguard stays quick.
+    """
     if durations.can_be_quick(nodeid, marks):
-        return durations.function_of(nodeid) not in RECORDED.functions
+        return "safeguard" in marks or durations.function_of(nodeid) not in RECORDED.functions
     return nodeid in REAL
 
 
