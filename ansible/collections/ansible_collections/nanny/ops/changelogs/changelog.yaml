@@ -188,3 +188,7 @@ releases:
       release_summary: Updaters of applications, a check of the next boot, and the
         reason of a failed patch.
     release_date: '2026-12-30'
+  0.6.0:
+    changes:
+      release_summary: The collection of nanny-ops 0.6.0.
+    release_date: '2026-12-31'
