@@ -34,6 +34,7 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.failure import hold_proposal
+from nanny_ops.control.patching.failure.withholding import ContinuingPatch
 from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield, token_gap
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts
@@ -50,7 +51,7 @@ from nanny_ops.protocol.agents.policy import (
 )
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
-from nanny_ops.protocol.patch import PatchRequest, PatchTerms
+from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.text import times
 from nanny_ops.protocol.text.plural import counted
 
@@ -309,7 +310,7 @@ class Forecast:
         key = (agent.id, guest.ostype) if guest and like else machine.place
         if key not in self._drafts:
             vmid = target_key.parse(machine.target).in_request
-            request = PatchRequest(**vars(self._work.terms), agent_id=agent.id, vmid=vmid)
+            request = ContinuingPatch(**vars(self._work.terms), agent_id=agent.id, vmid=vmid)
             person = Person("", "", "", is_admin=False, roles={agent.team_id: "operator"})
             try:
                 self._drafts[key] = (

@@ -128,6 +128,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
         if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
             spec = withholding.apply(tx, agent.team_id, key, spec)
+            withholding.refuse_named(request, spec)
         stored = options.spec_to_stored(spec)
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
@@ -220,7 +221,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
             return order, refusal
         if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
-            order = _with_new_suspects(tx, order)
+            order = withholding.refresh(tx, order)
+            if refusal := withholding.refusal(order.request_as(PatchSpec)):
+                return order, refusal
         return hold.begin(tx, order, now, amends=amends)
 
     def longest_seconds(self, order: StoredOrder) -> int:
@@ -374,13 +377,6 @@ def check_arguments(request: PatchTerms) -> None:
         shlex.split(request.script_args)
     except ValueError as error:
         raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
-
-
-def _with_new_suspects(tx: Tx, order: StoredOrder) -> StoredOrder:
-    """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
-    spec = order.request_as(PatchSpec)
-    held = withholding.apply(tx, order.team_id, status_update.place(tx, order), spec).held_back
-    return order if held == spec.held_back else order.with_request(replace(spec, held_back=held))
 
 
 def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:

@@ -12,6 +12,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import cve, image, preview
+from nanny_ops.control.patching.failure.withholding import ContinuingPatch
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
@@ -44,7 +45,8 @@ def draft(
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
         spec["after_patch"] = True
     else:
-        patch = PatchRequest(**vars(request.policy), agent_id=agent.id, vmid=vmid)
+        kind = ContinuingPatch if request.continues or step == "probe" else PatchRequest
+        patch = kind(**vars(request.policy), agent_id=agent.id, vmid=vmid)
         if step == "probe":  # a guest that was excluded after its patch is still checked
             patch = replace(patch, ignore_exclusion=True)
         if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place, now)):

@@ -1,21 +1,31 @@
 """Keep the suspects that are held out of a patch. Every patch is drafted with this, whoever has ordered it."""
 
+import shlex
 from collections.abc import Iterable
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history, held_suspects
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
+from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol import image_name, updater
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
 from nanny_ops.protocol.package_name import is_for_package_manager
+from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.updater import UpdaterPlan
 
 #: Characters of the reason of a hold.
 MAX_REASON = 1024
+
+
+class ContinuingPatch(PatchRequest):
+    """The request of a rollout that goes on after failures: it leaves a suspect that it names, and reports that."""
 
 
 def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> PatchSpec:
@@ -35,6 +45,36 @@ def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> PatchSpec:
     if spec.updaters is not None and spec.run_updaters:
         spec = replace(spec, updaters=of_updaters(spec.updaters, suspects))
     return spec
+
+
+def refresh(tx: Tx, order: StoredOrder) -> StoredOrder:
+    """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
+    spec = order.request_as(PatchSpec)
+    held = apply(tx, order.team_id, status_update.place(tx, order), spec).held_back
+    return order if held == spec.held_back else order.with_request(replace(spec, held_back=held))
+
+
+def refuse_named(request: PatchRequest, spec: PatchSpec) -> None:
+    """Raise Conflict if a patch asks for a suspect that it would leave; it would succeed without that package."""
+    named = _named(spec)
+    if named and not isinstance(request, ContinuingPatch):
+        raise Conflict(refusal(spec), package=named[0].name)
+
+
+def refusal(spec: PatchSpec) -> str:
+    """Return why a patch cannot install the packages that it names; empty if it can."""
+    named = _named(spec)
+    if not named:
+        return ""
+    option = shlex.join(["--include-held", ",".join(hold.name for hold in named)])
+    return f"'{named[0].name}' is held back: {named[0].reason} To install it anyway, add {option}."
+
+
+def _named(spec: PatchSpec) -> list[Hold]:
+    named = [hold for hold in spec.held_back if first_match(hold.name, spec.only)]
+    if spec.as_shown and len(named) < len(spec.only):  # its dry run has chosen them, and its result lists what differs
+        return []
+    return named
 
 
 def as_hold(package: str, version: str, charge: str) -> Hold:

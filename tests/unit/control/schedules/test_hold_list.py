@@ -243,7 +243,6 @@ def test_a_patch_by_hand_installs_a_newer_version_that_no_check_has_seen(held: P
     ("path", "body"),
     [
         ("/api/patches", {"agent_id": "pve1", "vmid": 100, "mode": "apply"}),
-        ("/api/patches", {"agent_id": "pve1", "vmid": 100, "mode": "apply", "only": ["cart"]}),
         ("/api/patch-batches", {"order": {"mode": "apply"}, "select": {"names": ["shop"]}}),
         ("/api/rollouts", {"policy": {"mode": "apply"}, "select": {"names": ["shop"]}}),
     ],
@@ -256,7 +255,27 @@ def test_no_request_installs_what_is_held(
     held.run(1800)
     assert len(held.guests["shop"].rollbacks) == 1
     assert "cart" in held.pending()["shop"]
-    assert len(held.guests["shop"].restarts) == before + ("only" not in body)
+    assert len(held.guests["shop"].restarts) == before + 1
+
+
+@pytest.mark.parametrize("only", [["cart"], ["libssl", "cart"]])
+def test_a_patch_that_names_a_held_suspect_is_refused(held: PackagedFleet, fleet: TestClient, only: list[str]) -> None:
+    terms, select = {"mode": "apply", "only": only}, {"names": ["shop"]}
+    order = {"agent_id": "pve1", "vmid": 100, **terms}
+    refused = fleet.post("/api/patches", json=order)
+    assert refused.status_code == 409
+    batch = fleet.post("/api/patch-batches", json={"order": terms, "select": select})
+    rollout = fleet.post("/api/rollouts", json={"policy": terms, "select": select})
+    for answer in (refused, batch, rollout):
+        assert "add --include-held cart" in answer.text
+    assert fleet.post("/api/patches", json=order | {"include_held": ["cart"]}).json()["exclude"] == []
+
+
+def test_a_schedule_that_names_its_suspect_installs_its_other_packages(sim: PackagedFleet) -> None:
+    sim.schedule(policy={"only": ["libssl", "cart"]})
+    sim.night()
+    sim.night()
+    assert sim.pending()["shop"] == ["libxml", "cart"]
 
 
 def test_the_hold_of_a_user_cannot_be_included(held: PackagedFleet, fleet: TestClient) -> None:
