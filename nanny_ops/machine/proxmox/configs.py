@@ -115,7 +115,8 @@ class Configs:
 
     def _read(self, files: Pmxcfs, node: str, kind: str, vmid: int, stamp: Stamp, wall: float) -> None:
         config = files.read(node, kind, vmid)
-        entries: Sequence[Entry] = [{"name": name, **section} for name, section in config.snapshots.items()]
+        # The section of a VM's snapshot has a key "name" too, which is the name of the VM.
+        entries: Sequence[Entry] = [{**section, "name": name} for name, section in config.snapshots.items()]
         self._known[kind, vmid] = CachedConfig(
             stamp,
             msgspec.json.encode(facts.relevant(kind, config.current)),

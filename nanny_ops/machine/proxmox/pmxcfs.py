@@ -9,7 +9,6 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 from urllib.parse import urlsplit
 
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
@@ -44,9 +43,9 @@ class Stamp:
     size: int
     settled: bool
 
-    def same(self, other: Any) -> bool:
+    def same(self, other: object) -> bool:
         """Return whether the file is certainly unchanged."""
-        return self.settled and isinstance(other, Stamp) and (self.mtime, self.size) == (other.mtime, other.size)
+        return self.settled and self == other
 
 
 def _is_own(address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> bool:

@@ -1,14 +1,17 @@
 """The lab's Proxmox VE in memory, on the stage of a night, with guests whose truth is known."""
 
 import json
+import os
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from nanny_ops.lab.pve import routes
 from nanny_ops.lab.pve.api import Api
+from nanny_ops.lab.pve.conf import ConfTree
 from nanny_ops.lab.pve.ha_manager import ROUND, Manager
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.server import Request
@@ -26,7 +29,7 @@ from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.scenario import GUESTS, NODES, SHARED, THIN, Scenario
 from tests.fakes.night.shell import Shell
 from tests.fakes.night.stage import Stage
-from tests.unit.lab.pve.pretended import ADMIN, Memory, rights
+from tests.unit.lab.pve.pretended import ADMIN, rights
 
 RELEASE = "9.2"
 #: Seconds for which the guests have run when the play begins.
@@ -47,7 +50,8 @@ class NightCluster:
         self.dns_faults = 0
         booted = self._clock() - 2 * UPTIME
         nodes = {name: Node(name, number, f"192.0.2.{number}", booted=booted) for number, name in enumerate(NODES, 1)}
-        self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), Memory())
+        self._files = _Files(self._clock)
+        self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), self._files)
         self.state.storages[THIN] = Storage(THIN, "lvmthin", path="", content=("rootdir", "images"))
         self.state.storages[SHARED] = Storage(SHARED, "rbd", path="", content=("rootdir", "images"), shared=True)
         if scenario.rebalances_on_start:
@@ -57,6 +61,15 @@ class NightCluster:
         self.api.programs = Programs(_Machines(self.guests))
         self.api.lock = nullcontext()  # type: ignore[assignment]  # one process runs at a time
         self._add_guests(scenario)
+
+    def mount(self, node: str, folder: Path) -> None:
+        """Let a folder be ``/etc/pve`` of a node."""
+        (folder / "local").symlink_to(f"nodes/{node}")
+        tree = ConfTree(folder)
+        tree.write_members(self.state.name, NODES, quorate=True)
+        self._files.trees.append(tree)
+        for guest in self.state.list_guests():
+            self._files.write(guest)
 
     def named(self, name: str) -> Inside:
         return next(guest for guest in self.guests.values() if guest.name == name)
@@ -117,6 +130,24 @@ class NightCluster:
         harmful = [guest.harmful for guest in self.guests.values() if guest.harm]
         for guest in self.guests.values():  # they share one repository
             guest.offered = [*scenario.offered, *harmful, guest.package]
+
+
+@dataclass
+class _Files:
+    """The guests' configuration files on all nodes; pmxcfs keeps their times in whole seconds."""
+
+    clock: Callable[[], float]
+    trees: list[ConfTree] = field(default_factory=list)
+
+    def write(self, guest: Guest) -> None:
+        now = int(self.clock())
+        for tree in self.trees:
+            tree.write(guest)
+            os.utime(tree.path(guest), (now, now))
+
+    def remove(self, guest: Guest) -> None:
+        for tree in self.trees:
+            tree.remove(guest)
 
 
 @dataclass

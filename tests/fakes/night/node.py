@@ -53,11 +53,11 @@ class Node:
         self._starter: Process | None = None
         self._job_ended = asyncio.Event()
         self._asked = asyncio.Event()
-        self._reader = Reader(Client(cluster, name))
+        self._reader = Reader(Client(cluster, name), str(home), host=name)
         self._context = self._make_context()
         self._collector = Proxmox(self._context)
         self.jobs.mkdir(parents=True)
-        (home / ".members").write_text('{"cluster": {"quorate": 1}}')  # its home stands for /etc/pve too
+        cluster.mount(name, home)  # its home stands for /etc/pve too
         access.write(self.jobs, access.JobAccess(access=self._access, node=name))
 
     async def join(self) -> None:

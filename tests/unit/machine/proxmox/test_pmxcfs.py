@@ -43,6 +43,12 @@ def test_a_file_that_may_change_within_the_same_second_is_read_again(root: Path)
     assert not files.stamp("pve1", "lxc", 101).same(files.stamp("pve1", "lxc", 101))
 
 
+def test_a_file_that_was_read_in_the_second_of_its_change_is_read_again_later(root: Path) -> None:
+    os.utime(root / "nodes/pve1/lxc/101.conf", (1000, 1000))
+    early = Pmxcfs(root, now=lambda: 1000.5).stamp("pve1", "lxc", 101)
+    assert not Pmxcfs(root, now=lambda: 1300.0).stamp("pve1", "lxc", 101).same(early)
+
+
 def test_a_guest_that_is_not_there_is_gone(root: Path) -> None:
     with pytest.raises(ProxmoxGone):
         Pmxcfs(root).stamp("pve1", "qemu", 101)
