@@ -8,6 +8,8 @@ from nanny_ops.protocol.patch_report import Protection, Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, HEALTHY, WATCHED, codes, watch_all
 
+pytestmark = pytest.mark.safeguard
+
 TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "reboot": "always", "halt_on": "verdict"}
 
 
@@ -71,3 +73,23 @@ def test_a_job_in_progress_prevents_the_reboot(sim: SimulatedFleet, db) -> None:
     db.reported, db.reboot_required = {"watch": Watch(result="healthy", jobs=["dump.service"])}, True
     key, kinds = play(sim)
     assert (kinds, codes(sim, key, "db")) == (["apply"], ["reboot_required"])
+
+
+def test_a_rollout_that_forbids_rollbacks_leaves_a_broken_guest(sim: SimulatedFleet, db) -> None:
+    key, kinds = play(sim, policy=WATCHED | {"rollback": "never"})
+    assert "rollback" not in kinds
+    assert codes(sim, key, "db") == ["failed_later"]
+
+
+@pytest.mark.parametrize(("hours", "is_rolled_back"), [(11, True), (13, False)])
+def test_a_guest_goes_back_only_to_a_snapshot_of_the_same_night(
+    sim: SimulatedFleet, db, hours: int, is_rolled_back: bool
+) -> None:
+    key = sim.start(**TERMS)
+    sim.run(30)
+    sim.act(key, "pause")
+    sim.run(hours * 3600)
+    sim.act(key, "resume")
+    sim.run()
+    assert sim.begun("reboot") == ["db"]
+    assert bool(sim.begun("rollback")) is is_rolled_back

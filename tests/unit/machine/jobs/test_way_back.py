@@ -37,6 +37,8 @@ from tests.unit.machine.jobs.test_prune_job import ACCESS
 from tests.unit.machine.procedure.stage import Play
 from tests.unit.machine.proxmox.recorded import Time
 
+pytestmark = pytest.mark.safeguard
+
 #: The containers of the recordings, and a guest on shared storage.
 ON_THIN, ON_ZFS, SHARED = 101, 102, 103
 SNAPSHOTS = {ON_THIN: THIN, ON_ZFS: HELD, SHARED: "nanny-1"}

@@ -9,11 +9,17 @@ from nanny_ops.errors import GuestLocked, ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.procedure import probe, protection, rollback
+from nanny_ops.machine.procedure.applications.update import RECREATE
+from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.guest_node import GuestNode
+from tests.unit.lab.pve.test_snapshot_failures import SHORT
+from tests.unit.machine.jobs.test_way_back import ON_THIN, Node, failure_of
 from tests.unit.machine.procedure.stage import UNIT, Play
+
+pytestmark = pytest.mark.safeguard
 
 PLAN = Plan(protect="require-snapshot", probes=[UNIT])
 
@@ -146,3 +152,31 @@ def test_a_rollback_that_never_ends_is_not_repeated_and_the_start_is_left_for_la
     with pytest.raises(StepFailed, match="its end is unknown"):
         rollback.roll_back(prepared(play))
     assert (changes(play), pending(play)) == (["rollback"], [101])
+
+
+@pytest.mark.parametrize(
+    ("outside", "projects_done", "is_rolled_back"),
+    [("", 2, True), ("shop", 2, False), ("shop", 0, False), ("wiki", 0, True), ("wiki", None, False)],
+    ids=["none", "recreated", "half recreated", "not reached", "perhaps reached"],
+)
+def test_a_job_does_not_roll_back_once_new_images_may_have_changed_outside_data(
+    tmp_path: Path, outside: str, projects_done: int | None, is_rolled_back: bool
+) -> None:
+    play = Play(tmp_path, PLAN)
+    play.target.works_with = ("1",)
+    workflow = play.workflow()
+    works = [ProjectWork(project=name, updates=[], has_outside_data=name == outside) for name in ("shop", "wiki")]
+    workflow.context.journal.note(image_work=works, projects_done=projects_done)
+    workflow.context.step(RECREATE, lambda: "Recreated.")
+    assert workflow.run().outcome is (Outcome.ROLLED_BACK if is_rolled_back else Outcome.UNHEALTHY)
+    assert play.node.disk == {"app": "1" if is_rolled_back else "2"}
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_broken_guest_on_a_short_thin_pool_is_not_rolled_back(tmp_path: Path, is_running: bool) -> None:
+    node = Node(tmp_path)
+    node.pool.metadata["pve1"] = SHORT
+    if not is_running:
+        node.pve.stop(ON_THIN)
+    assert "metadata" in failure_of(node.patch(ON_THIN))
+    assert node.rollbacks == 0

@@ -7,7 +7,10 @@ import pytest
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.machine.trust.policy import OFFLINE, Policy, find, load, report
+from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from tests.support.saved_file import SAVES
+
+pytestmark = pytest.mark.safeguard
 
 AB = "ab" * 32
 
@@ -174,3 +177,9 @@ def test_a_read_only_target_gets_dry_runs_and_investigations(tmp_path: Path) -> 
         assert f"changes of the target {target}" in rules.refuses(mode="apply", target=target, sha256=AB)
         assert f"changes of the target {target}" in rules.refuses_operation("reboot", target)
     assert rules.refuses(mode="apply", target="101", sha256=AB) == rules.refuses_operation("reboot", "101") == ""
+
+
+@pytest.mark.parametrize("operation", ["rollback", "prune", "reboot", "restart", RELEASE_UPGRADE])
+def test_no_operation_changes_a_guest_that_is_read_only_or_not_listed(operation: str) -> None:
+    policy = Policy(operations=frozenset({operation}), targets=frozenset({"101", "102"}), read_only=frozenset({"102"}))
+    assert [vmid for vmid in ("101", "102", "103") if not policy.refuses_operation(operation, vmid)] == ["101"]
