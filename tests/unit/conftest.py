@@ -13,8 +13,17 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.client import Client
+from nanny_ops.control.db import database
+from tests.support import compiled_sql
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import Command
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _sql_compiled_once() -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(database, "make_engine", compiled_sql.make_engine)
+        yield
 
 
 @pytest.fixture(scope="session")
