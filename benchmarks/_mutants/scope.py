@@ -1,0 +1,40 @@
+"""Read ``safeguards.toml``."""
+
+import ast
+import tomllib
+from collections.abc import Iterator
+from pathlib import Path
+
+_TABLE = tomllib.loads(Path(__file__).with_name("safeguards.toml").read_text())
+
+
+def tests(tree: Path) -> list[str]:
+    """Return the tests that mutants are tried on, as far as a commit has them."""
+    return [f"tests/unit/{path}" for path in _TABLE["tests"] if (tree / "tests/unit" / path).exists()]
+
+
+def functions(tree: Path) -> dict[str, set[str]]:
+    """Return the functions to mutate by their file, as far as a commit has them."""
+    found: dict[str, set[str]] = {}
+    for path, names in (*_TABLE["functions"].items(), *_TABLE["earlier"].items()):
+        defined = _defined(tree, path)
+        if chosen := defined if names == "*" else defined & set(names.split()):
+            found.setdefault(path, set()).update(chosen)
+    return found
+
+
+def missing(tree: Path) -> Iterator[str]:
+    """Yield the entries that name no test or function of a tree."""
+    yield from (path for path in _TABLE["tests"] if not (tree / "tests/unit" / path).exists())
+    for path, names in _TABLE["functions"].items():
+        if defined := _defined(tree, path):
+            yield from (f"{path}: {name}" for name in names.split() if name not in {*defined, "*"})
+        else:
+            yield path
+
+
+def _defined(tree: Path, path: str) -> set[str]:
+    file = tree / "nanny_ops" / path
+    if not file.exists():
+        return set()
+    return {node.name for node in ast.walk(ast.parse(file.read_text())) if isinstance(node, ast.FunctionDef)}
