@@ -45,8 +45,8 @@ def is_default(node: cst.BooleanOperation) -> bool:
     return isinstance(node.right, cst.List | cst.Dict | cst.Tuple | cst.BaseString | cst.BaseNumber)
 
 
-def changes_of(node: cst.CSTNode) -> Iterator[Change]:
-    """Yield the changes of a node, without those of its children."""
+def losses_of(node: cst.CSTNode) -> Iterator[Change]:
+    """Yield the changes by which a node loses a condition or a check."""
     match node:
         case cst.If(test=test) | cst.IfExp(test=test) | cst.CompIf(test=test) | cst.Return(cst.Comparison() as test):
             if isinstance(test, cst.BooleanOperation):  # the loss of each operand covers the other truth
@@ -59,6 +59,14 @@ def changes_of(node: cst.CSTNode) -> Iterator[Change]:
             for operand in (node.left, node.right):
                 if type(getattr(operand, "operator", None)) is not type(operator):
                     yield fixed(operand, isinstance(operator, cst.And))
+        case cst.Expr(cst.Call() as call) if CHECK.search(code_of(call.func)):
+            yield Kind.CHECK, call, cst.Name("None"), None
+
+
+def swaps_of(node: cst.CSTNode) -> Iterator[Change]:
+    """Yield the changes of a node's operator."""
+    match node:
+        case cst.BooleanOperation() if not is_default(node):
             yield from ((Kind.OPERATOR, node, new, None) for new in mutators.operator_swap_op(node))
         case cst.UnaryOperation(operator=cst.Not()):
             yield from ((Kind.OPERATOR, node, new, None) for new in mutators.operator_remove_unary_ops(node))
@@ -69,8 +77,6 @@ def changes_of(node: cst.CSTNode) -> Iterator[Change]:
                     yield Kind.OPERATOR, node, node.deep_replace(target, new), None
         case cst.Name("True" | "False"):
             yield from ((Kind.OPERATOR, node, new, None) for new in mutators.operator_name(node))
-        case cst.Expr(cst.Call() as call) if CHECK.search(code_of(call.func)):
-            yield Kind.CHECK, call, cst.Name("None"), None
 
 
 def nodes_in(node: cst.CSTNode, names: set[str], function: str = "") -> Iterator[tuple[str, cst.CSTNode]]:
@@ -93,7 +99,7 @@ def mutants_of(path: str, names: set[str]) -> Iterator[Mutant]:
     line_starts = [0, *accumulate(len(line) + 1 for line in source.split("\n"))]
     seen: Counter[tuple[str, str]] = Counter()
     for function, parent in nodes_in(wrapper.module, names):
-        for kind, node, new, truth in changes_of(parent):
+        for kind, node, new, truth in (*losses_of(parent), *swaps_of(parent)):
             place = places[node]
             start, end = (line_starts[point.line - 1] + point.column for point in (place.start, place.end))
             change = " ".join(f"{source[start:end]} -> {code_of(new) if truth is None else truth}".split())

@@ -49,6 +49,7 @@ def test_a_tag_that_moves_after_the_canary_reaches_later_rings_only_with_newest(
     assert site.runs == {"test": TWO, "db": later, "wiki": later}
 
 
+@pytest.mark.safeguard
 def test_an_image_that_no_canary_runs_is_left_with_skip_and_the_verdict_says_so(site: Site) -> None:
     del site.runs["test"]
     site.with_packages.add("test")
@@ -75,11 +76,13 @@ def test_a_minimum_age_gives_the_newest_digest_that_is_old_enough(site: Site) ->
     assert site.runs["db"] == TWO
 
 
+@pytest.mark.safeguard
 def test_a_minimum_age_without_asking_registries_updates_nothing_and_says_so(site: Site) -> None:
     key = site.patch(min_age_hours=24)
     assert (site.runs["db"], codes(site.sim, key, "db")) == (ONE, ["images_left"])
 
 
+@pytest.mark.safeguard
 def test_a_hold_leaves_an_image_and_does_not_reach_the_script(site: Site) -> None:
     site.check()
     assert "matches no image" in hold(site, "image:other")
@@ -91,6 +94,7 @@ def test_a_hold_leaves_an_image_and_does_not_reach_the_script(site: Site) -> Non
         hold(site, "image:a,b")
 
 
+@pytest.mark.safeguard
 def test_a_digest_that_was_rolled_back_is_held_for_all_until_there_is_a_newer_one(site: Site) -> None:
     site.bad = TWO
     site.check()
@@ -116,6 +120,7 @@ def test_a_rollback_for_damage_of_the_recreation_holds_neither_an_image_nor_a_pa
     assert {(item.in_a_row, len(item.search.held)) for item in histories} == {(1, 0)}
 
 
+@pytest.mark.safeguard
 def test_data_outside_the_snapshot_is_named_and_needs_acceptance(site: Site) -> None:
     site.project = {"outside": [OutsideData(service="web", path="/mnt/photos", kind="nfs4")]}
     site.check()
@@ -138,6 +143,7 @@ def test_a_plan_hash_binds_the_images_also_of_a_guest_without_package_updates(si
     assert site.sim.get(key).outcome == "ok"
 
 
+@pytest.mark.safeguard
 def test_replaced_images_are_removed_with_their_snapshot_and_not_before(site: Site) -> None:
     site.runs = {"db": ONE}
     site.patch()

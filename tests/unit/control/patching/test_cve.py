@@ -60,6 +60,7 @@ def applied(site: Site) -> dict[str, dict[str, Any]]:
     return {job.machine.name: job.order.request for job in site.sim.jobs if job.kind == "apply"}
 
 
+@pytest.mark.safeguard
 def test_cve_rollout_patches_only_exposed_targets_with_the_fixing_packages(site: Site) -> None:
     terms = {"policy": {"mode": "apply", "cves": ["cve-2099-0001"], "probes": [{"kind": "tcp", "port": 80}]}}
     plan = site.plan(**terms, rings=CANARY)
@@ -127,6 +128,7 @@ def test_advisories_make_an_unmarked_update_a_security_update(site: Site) -> Non
     assert {name: request["fixes"] for name, request in applied(site).items()} == {"db": ["tls"], "mail": ["tls"]}
 
 
+@pytest.mark.safeguard
 def test_fix_for_an_exploited_cve_ignores_the_minimum_age(site: Site) -> None:
     assert [package.name for package in site.plan(min_age_hours=72).packages()] == ["tls"]
     site.sim.start(min_age_hours=72, select={"names": ["db"]})

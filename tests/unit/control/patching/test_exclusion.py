@@ -58,6 +58,7 @@ def run_week(sim: SimulatedFleet) -> list[str]:
     return sorted(sim.begun())
 
 
+@pytest.mark.safeguard
 def test_the_tag_excludes_in_any_case_and_outlasts_include(sim: SimulatedFleet) -> None:
     sim.report("shop", tags="prod;No-Patch")
     sim.report("mail", tags="no-patching")
@@ -74,6 +75,7 @@ def test_an_exclusion_that_ends_before_the_next_run_is_not_in_its_preview(sim: S
     assert "shop" in run_week(sim)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("by_tag", [False, True])
 def test_a_rollout_under_way_skips_a_guest_without_an_alarm(
     sim: SimulatedFleet, fleet: TestClient, by_tag: bool
@@ -122,6 +124,7 @@ def test_a_schedule_whose_guests_are_all_left_alone_does_not_fail(sim: Simulated
     assert fleet.get("/api/schedules/week").json()["last_run"]["state"] == "open"
 
 
+@pytest.mark.safeguard
 def test_a_patch_by_hand_needs_its_own_option(sim: SimulatedFleet) -> None:
     said("guest exclude shop --reason frozen")
     assert "frozen" in refusal("patch shop --yes")
@@ -131,6 +134,7 @@ def test_a_patch_by_hand_needs_its_own_option(sim: SimulatedFleet) -> None:
     assert sim.begun() == ["shop"]
 
 
+@pytest.mark.safeguard
 def test_no_request_for_many_or_one_passes_an_exclusion(sim: SimulatedFleet, fleet: TestClient) -> None:
     said("guest exclude shop")
     terms = {"mode": "apply", "ignore_exclusion": True}

@@ -84,6 +84,7 @@ def test_differences_include_changes_missing_from_the_dry_run() -> None:
     ]
 
 
+@pytest.mark.safeguard
 @SQLITE
 def test_package_held_since_the_dry_run_is_excluded_from_the_apply(site: Database, now: datetime) -> None:
     shown = dry_run(site, now, NGINX, VIM)
@@ -101,6 +102,7 @@ def test_package_held_since_the_dry_run_is_excluded_from_the_apply(site: Databas
         placed(site, now, as_shown=shown.id)
 
 
+@pytest.mark.safeguard
 @SQLITE
 @pytest.mark.parametrize(
     ("asked", "wrong", "said"),

@@ -57,6 +57,7 @@ def going(answer: Pruning) -> dict[str, list[str]]:
     return {one.target: one.snapshots for one in answer.orders}
 
 
+@pytest.mark.safeguard
 @pytest.mark.rows("F6")
 @pytest.mark.parametrize(
     ("asked", "goes"),
@@ -84,6 +85,7 @@ def test_prune_selects_snapshots_by_age_and_count(
     assert all(one.kind == "prune" for one in open_ones)
 
 
+@pytest.mark.safeguard
 @pytest.mark.rows("F6")
 def test_prune_spares_the_snapshot_of_a_running_order(site: Site) -> None:
     running = site.patch(100, status="running")
@@ -93,6 +95,7 @@ def test_prune_spares_the_snapshot_of_a_running_order(site: Site) -> None:
     assert [(one.name, one.why) for one in answer.spared] == [("nanny-now", "in_use")]
 
 
+@pytest.mark.safeguard
 def test_prune_gives_a_reason_for_each_spared_snapshot(site: Site) -> None:
     site.lists(100, "nanny-0", "nanny-1", "nanny-2", "nanny-strange")
     site.wait(days=40)
@@ -116,6 +119,7 @@ def test_prune_gives_a_reason_for_each_spared_snapshot(site: Site) -> None:
         assert {one.why for one in order(site, guest_id="guest-100").spared} == {"foreign", why}
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("who", "asked", "wrong"),
     [
@@ -172,6 +176,7 @@ def test_pending_prune_follows_its_guest_and_can_be_cancelled(site: Site) -> Non
         site.write(lambda tx: order_service.cancel(tx, PERSON, again.id, site.now, "prune"))
 
 
+@pytest.mark.safeguard
 @pytest.mark.rows("F6")
 def test_sweep_prunes_expired_snapshots_once_and_retries_after_a_day(site: Site) -> None:
     sweep = lambda: site.write(lambda tx: prune.sweep(tx, site.now))  # noqa: E731
@@ -191,6 +196,7 @@ def test_sweep_prunes_expired_snapshots_once_and_retries_after_a_day(site: Site)
     assert (kept.state, kept.expires_at) == ("kept", None)
 
 
+@pytest.mark.safeguard
 def test_our_backup_expires_like_a_snapshot_once_its_agent_can_remove_it(database: Database, now: datetime) -> None:
     site, volume = Site(database, now), "local:backup/vzdump-lxc-100-2026_01_01-02_00_00.tar.zst"
     site.patch(100, told=site.report(kind="backup", name=volume, storage="local"))

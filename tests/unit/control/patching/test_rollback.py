@@ -41,6 +41,7 @@ def refusal(fleet: TestClient, preview: str) -> str:
     return said
 
 
+@pytest.mark.safeguard
 def test_rollback_resets_the_update_status_to_unknown(fleet: TestClient, preview: str) -> None:
     def updates() -> str:
         return fleet.get("/api/proxmox/guests?vmid=100").json()["items"][0]["upkeep"]["state"]
@@ -72,6 +73,7 @@ def test_rollback_reopens_cves_fixed_since_the_snapshot(
     ]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("fields", [{"snapshot": "before-upgrade"}, {"vmid": 102}, {"vmid": ""}, {"vmid": " "}])
 def test_only_our_snapshot_of_that_guest_is_used(fleet: TestClient, preview: str, fields: dict[str, Any]) -> None:
     assert fleet.post("/api/orders", json=ORDER | fields).status_code == 422
@@ -82,6 +84,7 @@ def test_the_agent_is_told_to_start_the_guest(fleet: TestClient, preview: str) -
     assert order["spec"]["start"] is True
 
 
+@pytest.mark.safeguard
 def test_an_older_agent_is_named(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: agent_store.change(tx, "a1", features=["patch", "prune"]))
     assert "Update the agent, or roll the guest back in Proxmox VE" in refusal(fleet, preview)
@@ -114,6 +117,7 @@ def test_a_tool_that_makes_zfs_snapshots_is_named(fleet: TestClient, preview: st
     assert "(autosnap_*). If one is newer than nanny-1" in warning
 
 
+@pytest.mark.safeguard
 def test_the_guest_of_the_control_plane_is_left_alone(fleet: TestClient, preview: str) -> None:
     change(fleet, lambda tx: inventory_store.mark_guests(tx, ["guest-100"], tags="nanny-ops"))
     assert "control plane runs in guest 100" in refusal(fleet, preview)

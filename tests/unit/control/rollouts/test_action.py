@@ -36,6 +36,7 @@ def survey(sim: SimulatedFleet) -> None:
     sim.run(120)
 
 
+@pytest.mark.safeguard
 def test_two_approvals_need_two_users_and_limit_the_packages(sim: SimulatedFleet) -> None:
     sim.machines["wiki"].packages = {}
     survey(sim)
@@ -59,6 +60,7 @@ def test_a_changed_plan_drops_its_approvals(sim: SimulatedFleet) -> None:
     assert (sim.get(key).approvals, sim.get(key).counts) == ([], {"pending": 7})
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("version", "state"), [("3.0.2", "running"), ("3.0.3", "awaiting_approval")])
 def test_resume_needs_a_new_approval_if_the_remaining_plan_changed(
     sim: SimulatedFleet, version: str, state: str
@@ -167,6 +169,7 @@ def lose(sim: SimulatedFleet, person: Person, how: str) -> None:
     sim.database.write_now(lambda tx: LOSSES[how](tx, person.id, sim.now))
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("how", LOSSES)
 def test_approval_lapses_when_the_approver_loses_access(sim: SimulatedFleet, how: str) -> None:
     first, second, third = (operator(sim, name) for name in ("first", "second", "third"))

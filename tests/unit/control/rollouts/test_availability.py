@@ -17,6 +17,7 @@ def overlap(sim: SimulatedFleet, *names: str) -> bool:
     return any(later.start < earlier.end for earlier, later in pairwise(jobs))
 
 
+@pytest.mark.safeguard
 def test_members_take_turns_across_rollouts_and_clusters(sim: SimulatedFleet) -> None:
     sim.add_cluster("far", ["far1"], {"web3": "prod;Service-Web"})
     sim.start(select={"clusters": ["lab"]}, reboot="always")
@@ -26,6 +27,7 @@ def test_members_take_turns_across_rollouts_and_clusters(sim: SimulatedFleet) ->
     assert overlap(sim, "db", "mail")
 
 
+@pytest.mark.safeguard
 def test_members_of_an_ha_group_take_turns(sim: SimulatedFleet) -> None:
     sim.report("lab", body={"ha": [{"id": f"service:ct:{vmid}", "groups": ["core"]} for vmid in (103, 104)]})
     sim.start()
@@ -41,6 +43,7 @@ def test_a_stopped_member_of_an_ha_group_blocks_no_other(sim: SimulatedFleet) ->
     assert sim.begun() == ["db"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("state", [{"status": "stopped"}, {"unknown_since": EPOCH}, {}])
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_last_available_service_member_is_not_patched(sim: SimulatedFleet, state: dict[str, Any]) -> None:
@@ -52,6 +55,7 @@ def test_last_available_service_member_is_not_patched(sim: SimulatedFleet, state
     assert sim.targets(key)["web2"].reason.startswith("web1, another member of service-web, is")
 
 
+@pytest.mark.safeguard
 def test_nodes_reboot_one_after_the_other(sim: SimulatedFleet) -> None:
     key = sim.start(**HOSTS)
     sim.run()
@@ -60,6 +64,7 @@ def test_nodes_reboot_one_after_the_other(sim: SimulatedFleet) -> None:
     assert sim.jobs[1].order.request["keep_quorum"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("name", "state"),
     [
@@ -78,6 +83,7 @@ def test_node_is_not_rebooted_if_quorum_would_be_lost(sim: SimulatedFleet, name:
     assert "quorum" in sim.targets(key)["pve1"].reason
 
 
+@pytest.mark.safeguard
 def test_a_node_that_did_not_come_back_has_no_vote(sim: SimulatedFleet) -> None:
     sim.machines["pve1"].reboot_outcome = "target_lost"
     sim.start(**HOSTS, rings=[{"max_failures": 3}])
@@ -96,6 +102,7 @@ def test_the_checks_are_repeated_when_the_agent_asks_to_begin(sim: SimulatedFlee
     assert (sim.begun(), sim.targets(key)["web1"].state) == ([], "missed")
 
 
+@pytest.mark.safeguard
 def test_a_node_with_two_members_is_not_rebooted(sim: SimulatedFleet) -> None:
     sim.report("web2", node="pve2")
     key = sim.start(**HOSTS)

@@ -82,6 +82,7 @@ def test_only_the_first_ring_is_a_canary(site: SimulatedFleet) -> None:
         first_ring(site, rings=[{"percent": 10}, {"canary": True}])
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("broken", "state", "patched"), [("lab", "halted", 1), ("shop", "completed", 5)])
 def test_only_a_failed_canary_halts_the_rollout(site: SimulatedFleet, broken: str, state: str, patched: int) -> None:
     check(site, *GUESTS)

@@ -110,6 +110,7 @@ def test_a_reboot_follows_its_guest(sim: SimulatedFleet, db: Machine) -> None:
     assert [job.order.agent_id for job in sim.jobs if job.kind == "reboot"] == ["pve1", "pve3"]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("outcome", "end"),
     [("target_stopped", "did_not_start"), ("target_lost", "did_not_boot")],
@@ -155,6 +156,7 @@ def test_a_guest_that_its_node_lost_from_sight_is_checked_and_passes(sim: Simula
     assert standing(sim) == []
 
 
+@pytest.mark.safeguard
 def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: SimulatedFleet, db: Machine) -> None:
     db.reported = {"end": "out_of_sight", "watch": Watch(result="unknown")}
     db.probed = BROKEN
@@ -163,6 +165,7 @@ def test_such_a_guest_is_rolled_back_if_the_check_finds_it_broken(sim: Simulated
     assert codes(sim, key, "db") == ["rolled_back"]
 
 
+@pytest.mark.safeguard
 def test_a_broken_guest_that_has_moved_is_rolled_back_by_the_rollout(sim: SimulatedFleet, db: Machine) -> None:
     db.outcome = "rollback_failed"
     db.reported = BROKEN | {"end": "broken_and_moved", "rolled_back": False}
@@ -205,6 +208,7 @@ def test_a_guest_with_a_half_installed_package_is_not_rebooted(sim: SimulatedFle
     assert codes(sim, key, "db") == ["reboot_required"]
 
 
+@pytest.mark.safeguard
 def test_a_halt_by_another_failure_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
     db.probed = BROKEN
     sim.machines["mail"].outcome = "script_failed"
@@ -223,6 +227,7 @@ def test_a_halt_by_a_person_does(sim: SimulatedFleet, db: Machine) -> None:
     assert kinds(sim) == ["apply", "reboot"]
 
 
+@pytest.mark.safeguard
 def test_the_end_of_the_window_does_not_stop_a_rollback(sim: SimulatedFleet, db: Machine) -> None:
     db.reboot_outcome = "target_stopped"
     db.reboot_end = "did_not_start"
@@ -247,6 +252,7 @@ def test_a_broken_guest_whose_rollback_a_person_stops_is_degraded(sim: Simulated
     assert sim.targets(key)["db"].verdict.level == "degraded"
 
 
+@pytest.mark.safeguard
 def test_no_further_guest_is_patched_while_a_rollback_will_exceed_the_budget(sim: SimulatedFleet, db: Machine) -> None:
     db.probed = BROKEN
     db.prevented = {"rollback": [("blocked", "")]}
@@ -269,6 +275,7 @@ def test_a_retry_checks_a_guest_that_could_not_be_rolled_back(sim: SimulatedFlee
     assert sim.get(key).outcome == "ok"
 
 
+@pytest.mark.safeguard
 def test_a_rollback_that_is_overdue_needs_new_evidence(sim: SimulatedFleet, db: Machine) -> None:
     db.probed = BROKEN
     key = sim.start(**TERMS, reboot="always")

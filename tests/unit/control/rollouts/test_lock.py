@@ -18,6 +18,7 @@ from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 from tests.unit.machine.proxmox.recorded import Recorded, refused
 
 
+@pytest.mark.safeguard
 def test_locked_guest_goes_last_and_is_patched_after_its_backup(sim: SimulatedFleet) -> None:
     sim.report("test", lock="backup")
     key = sim.start(rings=ONE_BY_ONE)
@@ -42,6 +43,7 @@ def test_locked_guest_moves_to_a_later_ring_and_approvals_stay(sim: SimulatedFle
     assert sim.get(key).outcome == "ok"
 
 
+@pytest.mark.safeguard
 def test_locked_canary_blocks_later_rings(sim: SimulatedFleet) -> None:
     sim.report("test", lock="backup")
     key = sim.start(rings=[{"tags": ["canary"]}])
@@ -80,6 +82,7 @@ def test_a_lock_that_only_the_agent_sees_is_tried_again(
     assert sim.begun().count("test") <= HOUR / lock.RETRY.total_seconds()
 
 
+@pytest.mark.safeguard
 def test_a_host_is_not_rebooted_during_a_backup(sim: SimulatedFleet) -> None:
     sim.report("db", lock="backup")
     key = sim.start(select={"agents": ["pve1"]}, reboot="always")

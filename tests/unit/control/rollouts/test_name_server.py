@@ -21,6 +21,7 @@ def name_servers(sim: SimulatedFleet) -> list[str]:
     return [target.name for ring in plan(sim).rings for target in ring.targets if target.serves_dns]
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("name", ["test", "db"])
 def test_no_job_overlaps_the_patch_and_reboot_of_a_name_server(sim: SimulatedFleet, name: str) -> None:
     sim.report(name, body=OWN)

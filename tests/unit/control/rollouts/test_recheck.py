@@ -26,6 +26,7 @@ def is_over(sim: SimulatedFleet, key: str) -> bool:
     return sim.database.read_now(lambda tx: report_subject.is_over(tx, report_subject.get(tx, PERSON, key, sim.now)))
 
 
+@pytest.mark.safeguard
 def test_a_guest_that_fails_after_its_watch_is_reported_and_not_rolled_back(sim: SimulatedFleet) -> None:
     key = sim.start(rings=CANARY, **TERMS)
     sim.run(600)

@@ -13,6 +13,7 @@ from tests.fakes.packaged_fleet import PackagedFleet
 from tests.unit.control.schedules.site import DAY, HOUR
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("size", "waits"), [("500G", True), ("10G", False)])
 def test_the_snapshot_of_a_large_qcow2_disk_is_removed_in_the_next_window(
     database: Database, now: datetime, size: str, waits: bool

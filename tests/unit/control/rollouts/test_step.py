@@ -9,6 +9,7 @@ from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.rollouts.site import CANARY, GUESTS
 
 
+@pytest.mark.safeguard
 def test_a_ring_starts_after_the_bake_time_of_the_one_before(sim: SimulatedFleet) -> None:
     key = sim.start(rings=[{"tags": ["canary"], "bake_seconds": 600}, {"concurrency": 2}])
     sim.run(659)
@@ -38,6 +39,7 @@ def test_a_halt_withdraws_orders_that_have_not_begun(sim: SimulatedFleet) -> Non
     assert (sim.begun(), sim.targets(key)["web1"].state) == (["test", "db"], "pending")
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("criteria", "outcome"),
     [({"max_failures": 1}, None), ({"max_failure_percent": 34}, "partial"), ({"accept": ["blocked"]}, "ok")],
@@ -51,6 +53,7 @@ def test_ring_failure_thresholds_decide_the_rollout_outcome(
     assert sim.get(key).outcome == outcome
 
 
+@pytest.mark.safeguard
 def test_unreachable_canary_halts_the_rollout(sim: SimulatedFleet) -> None:
     sim.silent = {"pve1"}
     key = sim.start(rings=CANARY)

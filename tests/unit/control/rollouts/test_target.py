@@ -22,6 +22,7 @@ def test_reboot_rule(sim: SimulatedFleet, rule: str, rebooted: list[str]) -> Non
     assert (sim.get(key).outcome, sorted(sim.begun("reboot"))) == ("ok", rebooted)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("fault", ["probe", "stopped"])
 def test_a_canary_that_breaks_while_it_bakes_halts_the_rollout(sim: SimulatedFleet, fault: str) -> None:
     key = sim.start(policy=PROBED, rings=[{"tags": ["canary"], "bake_seconds": 600}], wait_seconds=60)
@@ -40,6 +41,7 @@ def test_a_probe_that_failed_before_the_patch_is_excused(sim: SimulatedFleet) ->
     assert (sim.get(key).outcome, sim.begun("dry-run")) == ("ok", ["test"])
 
 
+@pytest.mark.safeguard
 def test_the_next_member_waits_until_a_rebooted_one_serves_again(sim: SimulatedFleet) -> None:
     key = sim.start(policy=PROBED, select={"names": ["web*"]}, reboot="always")
     sim.run(70)
@@ -51,6 +53,7 @@ def test_the_next_member_waits_until_a_rebooted_one_serves_again(sim: SimulatedF
     assert (sim.get(key).outcome, sim.begun("dry-run")) == ("ok", ["web1", "web1", "web2"])
 
 
+@pytest.mark.safeguard
 def test_moved_guest_is_followed_and_stopped_or_deleted_ones_are_skipped(sim: SimulatedFleet) -> None:
     key = sim.start()
     sim.report("db", node="pve3")
@@ -61,6 +64,7 @@ def test_moved_guest_is_followed_and_stopped_or_deleted_ones_are_skipped(sim: Si
     assert sim.targets(key)["db"].node == "pve3"
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("is_stopped_at_first", [True, False])
 def test_a_guest_that_another_rollout_is_rebooting_is_waited_for(
     sim: SimulatedFleet, is_stopped_at_first: bool

@@ -37,6 +37,7 @@ def test_a_canary_of_unknown_health_halts_its_rollout(sim: SimulatedFleet) -> No
     assert "shop.service is still starting." in sim.get(key).reason
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("halt_on", ["outcome", "verdict"])
 def test_a_guest_that_would_not_start_again_is_not_rebooted(sim: SimulatedFleet, halt_on: str) -> None:
     sim.machines["test"].service_changes = [DISABLED]

@@ -99,6 +99,7 @@ def site(sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch) -> Site:
     return made
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("versions", "later"), [("tested", "2"), ("newest", "3")])
 def test_version_published_during_bake_is_installed_only_with_newest(site: Site, versions: str, later: str) -> None:
     key = site.sim.start(rings=[{**CANARY[0], "bake_seconds": 600}], versions=versions)  # nothing was checked before
@@ -109,6 +110,7 @@ def test_version_published_during_bake_is_installed_only_with_newest(site: Site,
     assert site.sim.database.read_now(tested_store.set_ids) == set()
 
 
+@pytest.mark.safeguard
 def test_version_limit_lists_differences_from_the_canary_except_its_holds(site: Site) -> None:
     site.has["test"] |= {"web": "5", "sql": "1"}
     site.has["db"] |= {"sql": "1"}
@@ -121,6 +123,7 @@ def test_version_limit_lists_differences_from_the_canary_except_its_holds(site: 
     assert site.sim.targets(key)["db"].reason == "Left (no canary has the package): sql."
 
 
+@pytest.mark.safeguard
 def test_first_target_with_an_untested_package_pins_its_version(site: Site) -> None:
     for name in ("db", "wiki"):
         site.has[name]["sql"] = "1"
@@ -135,6 +138,7 @@ def test_first_target_with_an_untested_package_pins_its_version(site: Site) -> N
     assert site.sim.targets(key)["db"].reason == "In a version that no canary got: sql."
 
 
+@pytest.mark.safeguard
 def test_each_release_has_its_own_first_target(site: Site) -> None:
     site.release |= {"mail": "13", "wiki": "13"}
     site.check()
@@ -146,6 +150,7 @@ def test_each_release_has_its_own_first_target(site: Site) -> None:
     assert (site.limit("mail")["untested"], site.limit("wiki")["versions"]) == (["*"], ["tls=2"])
 
 
+@pytest.mark.safeguard
 def test_the_rule_halt_does_not_use_the_error_budget(site: Site) -> None:
     site.sim.machines["db"].outcome = "untested"
     key = site.sim.start(rings=[*CANARY, {"concurrency": 1, "max_failures": 3}], versions="tested", if_gone="halt")
@@ -172,6 +177,7 @@ def test_the_next_target_with_updates_replaces_an_idle_canary(site: Site) -> Non
     assert (proposal.waiting, warned) == (3, [["web2", "db", "mail", "wiki"]])
 
 
+@pytest.mark.safeguard
 def test_a_version_waits_for_its_minimum_age(site: Site) -> None:
     site.check()
     site.sim.run(3600)
@@ -184,6 +190,7 @@ def test_a_version_waits_for_its_minimum_age(site: Site) -> None:
     assert {target.reason for target in site.sim.targets(key).values()} == {"Left (below the minimum age): web."}
 
 
+@pytest.mark.safeguard
 def test_the_plan_names_an_agent_that_cannot_do_it(site: Site) -> None:
     def downgrade(tx: Tx) -> None:
         agent_store.change(tx, "pve2", features=["patch"])

@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.text.clock import stamp
@@ -16,6 +18,7 @@ def night(sim: SimulatedFleet, seconds: int) -> str:
     return sim.database.write_now(lambda tx: window_service.create(tx, PERSON, wanted, sim.now)).name
 
 
+@pytest.mark.safeguard
 def test_a_rollout_continues_in_the_next_window(sim: SimulatedFleet) -> None:
     key = sim.start(window=night(sim, 750), rings=ONE_BY_ONE)
     sim.run()
@@ -36,6 +39,7 @@ def test_an_agent_that_comes_back_late_begins_nothing(sim: SimulatedFleet) -> No
     assert (sim.get(key).state, sim.targets(key)["db"].state, sim.begun()) == ("waiting", "pending", [])
 
 
+@pytest.mark.safeguard
 def test_patch_overrunning_the_window_finishes_and_its_reboot_waits(sim: SimulatedFleet) -> None:
     sim.machines["db"].seconds = 1000
     key = sim.start(window=night(sim, 900), select={"names": ["db"]}, reboot="always")

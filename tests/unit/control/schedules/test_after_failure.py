@@ -82,6 +82,7 @@ def test_run_after_a_halt_picks_a_new_canary_and_the_failed_guest_last(fleet: Pa
     assert len(fleet.guests["shop"].rollbacks) == 1
 
 
+@pytest.mark.safeguard
 def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedFleet) -> None:
     fleet.publish("libssl", breaks=tuple(fleet.guests))
     fleet.schedule()
@@ -109,6 +110,7 @@ def test_a_version_at_which_dpkg_stopped_is_named_and_reaches_no_other_guest(
     assert fleet.pending() == {name: ["libssl"] for name in fleet.guests if name != "shop" or not is_unpacked}
 
 
+@pytest.mark.safeguard
 def test_a_guest_with_a_half_configured_package_gets_its_other_updates_and_then_the_newer_version(
     database: Database, now: datetime
 ) -> None:
@@ -174,6 +176,7 @@ def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database,
     assert fleet.pending() == {}
 
 
+@pytest.mark.safeguard
 def test_a_broken_guest_and_its_partner_are_left_out_until_it_is_healthy(database: Database, now: datetime) -> None:
     packages = {"web1": [*LIBS, "app"], "web2": LIBS, "db": LIBS}
     fleet = PackagedFleet(database, now, packages, web1="service-web", web2="service-web")
@@ -246,6 +249,7 @@ def test_the_preview_promises_only_what_the_agents_can_do(fleet: PackagedFleet) 
     assert "nothing is rolled back after a reboot" in described(fleet)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(("refusal", "left"), [("", 0), ("It does not have the note of nanny-ops.", 1)])
 def test_the_backup_of_a_failed_patch_expires_after_the_next_good_one_unless_its_node_has_refused(
     database: Database, now: datetime, refusal: str, left: int
@@ -326,6 +330,7 @@ def test_a_service_that_failed_is_restarted_only_by_the_runs_that_may_install_th
     assert not any(fleet.guests["wiki"].restarts)
 
 
+@pytest.mark.safeguard
 def test_an_admin_who_excludes_the_scapegoat_does_not_get_the_fault_either(database: Database, now: datetime) -> None:
     fleet = PackagedFleet(database, now, {"only": ["app", "tzdata"]})
     guest = fleet.guests["only"]

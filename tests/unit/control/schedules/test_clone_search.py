@@ -177,6 +177,7 @@ def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
     assert (fleet.pending(), len(shop.rollbacks)) == ({"shop": ["shop"]}, 1)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("obstacle", ["vm", "older agent", "policy", "wait"])
 def test_no_try_is_sent_where_it_is_not_possible_or_not_allowed(
     database: Database, now: datetime, obstacle: str

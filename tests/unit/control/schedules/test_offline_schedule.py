@@ -25,6 +25,7 @@ def issue(night: ScheduledFleet, folder: Path, agent: HostAgent = AGENT) -> list
     return json.loads(signed.document)["occurrences"]
 
 
+@pytest.mark.safeguard
 def test_held_orders_keep_their_ids_and_members_of_services_stay_in_the_rollout(
     night: ScheduledFleet, tmp_path: Path
 ) -> None:
@@ -77,6 +78,7 @@ def test_an_excluded_guest_leaves_the_copy_of_its_agent(night: ScheduledFleet, t
     assert excluded not in [order["target"] for held in issue(night, tmp_path) for order in held["orders"]]
 
 
+@pytest.mark.safeguard
 def test_cluster_nodes_get_no_offline_orders_and_take_turns(night: ScheduledFleet, tmp_path: Path) -> None:
     night.add_cluster("pair", ["left", "right"], {"app": ""})
     night.add(offline=True, select={"kinds": ["host"]})

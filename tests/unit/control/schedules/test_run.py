@@ -92,6 +92,7 @@ def test_a_moved_window_keeps_its_run(night: ScheduledFleet) -> None:
     assert ([run.end[11:16] for run in night.runs()], night.begun()) == (["05:30"], ["web1", "web2"])
 
 
+@pytest.mark.safeguard
 def test_a_new_blackout_closes_the_window_and_the_next_one_continues(night: ScheduledFleet) -> None:
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)

@@ -20,6 +20,7 @@ def test_a_pause_ends_by_itself(night: ScheduledFleet) -> None:
     assert (night.states(), night.show().state) == (["skipped", "skipped", "closed"], "active")
 
 
+@pytest.mark.safeguard
 def test_a_pause_stops_between_targets(night: ScheduledFleet) -> None:
     night.add(rings=[{"concurrency": 1}])
     night.run(HOUR + 10)
@@ -31,6 +32,7 @@ def test_a_pause_stops_between_targets(night: ScheduledFleet) -> None:
     assert night.begun() == ["web1", "web2"]
 
 
+@pytest.mark.safeguard
 def test_skipping_twice_skips_only_one_run(night: ScheduledFleet) -> None:
     night.add()
     night.call(schedule_service.skip, "web")
@@ -39,6 +41,7 @@ def test_skipping_twice_skips_only_one_run(night: ScheduledFleet) -> None:
     assert (night.states(), night.show().skip_at) == (["skipped", "closed"], None)
 
 
+@pytest.mark.safeguard
 def test_run_now_respects_blackouts_and_running_work(night: ScheduledFleet) -> None:
     night.change_window(blackouts={"dates": [{"start": "2026-01-31", "reason": "Audit"}]})
     night.add()

@@ -11,6 +11,7 @@ from nanny_ops.protocol.schedule import ScheduleRunRequest
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, schedule_request
 
 
+@pytest.mark.safeguard
 def test_a_halted_rollout_blocks_later_windows(night: ScheduledFleet) -> None:
     night.machines["web1"].outcome = "script_failed"
     night.add(rings=[{"names": ["web1"]}])
@@ -37,6 +38,7 @@ def test_unknown_updates_are_not_taken_for_none(night: ScheduledFleet) -> None:
     assert "start a dry run" in night.runs()[0].reason
 
 
+@pytest.mark.safeguard
 def test_approval_is_requested_a_day_ahead_and_again_after_an_edit(night: ScheduledFleet) -> None:
     night.change_window(cron="0 3 * * mon")
     night.add(approvers=1)

@@ -62,6 +62,7 @@ def test_a_guest_with_an_old_application_is_not_up_to_date(site: Site) -> None:
     assert site.upkeep()["db"].state == "up_to_date"
 
 
+@pytest.mark.safeguard
 def test_no_updater_runs_unless_the_patch_asks_for_it(site: Site) -> None:
     site.check()
     site.patch(policy={"mode": "apply"})
@@ -116,6 +117,7 @@ def test_a_short_outage_keeps_the_answer_and_a_long_one_makes_it_unknown(site: S
     assert "429" in application.reason
 
 
+@pytest.mark.safeguard
 def test_a_release_that_was_rolled_back_waits_for_its_successor(site: Site) -> None:
     site.bad = "1.1"
     site.check()
@@ -172,6 +174,7 @@ def test_a_rate_limit_is_a_warning_and_no_success(site: Site) -> None:
     assert codes(site.sim, site.patch(), "db") == ["application_not_updated"]
 
 
+@pytest.mark.safeguard
 def test_a_hold_leaves_an_application_and_does_not_reach_the_script(site: Site) -> None:
     site.check()
     assert "matches no application" in hold(site, "app:other")
@@ -183,6 +186,7 @@ def test_a_hold_leaves_an_application_and_does_not_reach_the_script(site: Site) 
         hold(site, "app:a,b")
 
 
+@pytest.mark.safeguard
 def test_a_release_waits_for_the_minimum_age(site: Site) -> None:
     site.check()
     site.patch(min_age_hours=48)
@@ -197,6 +201,7 @@ def test_a_minimum_age_leaves_a_release_of_unknown_age(site: Site) -> None:
     assert site.started == []
 
 
+@pytest.mark.safeguard
 def test_an_approved_plan_runs_only_its_updaters(site: Site) -> None:
     site.check()
     key = site.sim.start(policy=UPDATERS, plan_hash=plan_of(site).hash)
@@ -216,6 +221,7 @@ def test_without_a_snapshot_the_plan_says_how_to_accept_that(site: Site) -> None
     assert site.started == ["db"]
 
 
+@pytest.mark.safeguard
 def test_a_node_that_does_not_allow_updaters_still_patches_packages(site: Site) -> None:
     site.check()
     for node in ("pve1", "pve2", "pve3"):

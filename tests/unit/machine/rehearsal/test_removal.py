@@ -59,6 +59,7 @@ def test_no_clone_is_left_or_connected_wherever_a_rehearsal_dies(
         assert_as_before(node, before, f"{number}: {name}")
 
 
+@pytest.mark.safeguard
 def test_a_removal_that_dies_itself_is_finished_by_the_next(tmp_path: Path) -> None:
     for number in range(100):
         node = RehearsalNode(tmp_path / str(number), storage="zfs")
@@ -85,6 +86,7 @@ def test_the_lock_of_a_killed_snapshot_task_is_removed(tmp_path: Path, lock: str
     assert_as_before(node, before)
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("lock", ["disk", "snapshot", "backup"])
 def test_a_lock_that_is_not_ours_stays_and_the_snapshot_is_reported(tmp_path: Path, lock: str) -> None:
     node = RehearsalNode(tmp_path)
@@ -108,6 +110,7 @@ def replace_clone(node: RehearsalNode, kind: str = "lxc", *, in_pool: bool = Fal
     return foreign
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("moment", ["task vzclone", "step clone-boot", "task vzdestroy"])
 @pytest.mark.parametrize(
     "foreign", [{}, {"kind": "qemu"}, {"in_pool": True, "tags": CLONE_POOL}, {"lock": "create"}], ids=str
