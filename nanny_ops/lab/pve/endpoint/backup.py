@@ -288,6 +288,7 @@ class _Backup:
             vmid=guest.vmid,
             notes=notes,
             protected=self.call.flag("protected"),
+            conf=dict(guest.conf),
         )
         place.volumes.setdefault("" if place.shared else guest.node, []).append(volume)
 

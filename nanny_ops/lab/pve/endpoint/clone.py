@@ -17,7 +17,7 @@ from nanny_ops.lab.pve.endpoint.creation import find_pool, need_storage, need_un
 from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.shape.storage import usage
-from nanny_ops.lab.pve.state import setting, snapshot, storage
+from nanny_ops.lab.pve.state import identity, setting, snapshot, storage
 from nanny_ops.lab.pve.state.cluster import Pool
 from nanny_ops.lab.pve.state.guest import Conf, Guest
 from nanny_ops.lab.pve.state.task import Interrupted, Worker
@@ -75,13 +75,15 @@ def _settings(api: Api, call: Call, source: Guest, old: Conf) -> Conf:
     new = {key: copy.copy(value) for key, value in old.items() if key not in disks and not _NOT_COPIED.fullmatch(key)}
     for key in filter(setting.is_network, old):
         call.caller.need(setting.bridge_path(str(old[key])), "SDN.Use")
-        new[key] = setting.with_mac(source.kind, setting.without_mac(str(old[key])), setting.fresh_mac(api.rng))
     if source.kind == "qemu":
+        new.setdefault("smbios1", "")  # a clone gets a UUID even if its source has none
         new["name"] = call.text("name", f"Copy-of-VM-{source.name}")
     elif call.text("hostname"):
         new["hostname"] = call.text("hostname")
     if call.text("description"):
         new["description"] = snapshot.lines(call.text("description"))
+    identity.make_unique(source.kind, new, api.rng)
+    identity.renew_generation(new, api.rng)
     return new | {"lock": "create" if source.kind == "lxc" else "clone"}
 
 

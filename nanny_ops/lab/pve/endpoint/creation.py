@@ -5,29 +5,30 @@ from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route
 from nanny_ops.lab.pve.call import Call
-from nanny_ops.lab.pve.endpoint import power
+from nanny_ops.lab.pve.endpoint import power, restore
 from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
-from nanny_ops.lab.pve.state import setting, snapshot
+from nanny_ops.lab.pve.state import identity, setting, snapshot
 from nanny_ops.lab.pve.state.cluster import Pool
 from nanny_ops.lab.pve.state.guest import WORD, Conf, Guest
 from nanny_ops.lab.pve.state.task import Worker
+from nanny_ops.lab.pve.state.volume import volumes_of
 
-#: Parameters of a container's creation that are not settings.
+#: Parameters of a creation that are not settings.
 _ABOUT = frozenset(
     {
         *("node", "vmid", "ostemplate", "storage", "pool", "password", "ssh-public-keys", "start", "force", "restore"),
-        *("unique", "bwlimit", "ignore-unpack-errors", "rootfs"),
+        *("unique", "bwlimit", "ignore-unpack-errors", "rootfs", "archive", "live-restore"),
     }
 )
 
 
 def create(api: Api, call: Call) -> Any:
-    """Start a task that creates a container from a template; what the lab makes is simulated."""
+    """Start a task that creates a container from a template or a backup; what the lab makes is simulated."""
     api.cluster.need_quorum()
-    need_unused(api, call.vmid)
     if call.flag("restore"):
-        raise Refusal(500, "the lab restores no backups")
+        return _restore(api, call)
+    need_unused(api, call.vmid)
     rootfs = call.text("rootfs", f"{call.text('storage', 'local')}:4")
     storage, _, size = rootfs.split(",")[0].partition(":")
     need_storage(api, storage)
@@ -35,12 +36,50 @@ def create(api: Api, call: Call) -> Any:
         raise call.parameter_error(storage=f"storage '{storage}' does not support container directories")
     pool = find_pool(api, call)
     disk = f"{storage}:{call.vmid}/vm-{call.vmid}-disk-0.raw,size={size or 4}G"
-    given = {name: setting.typed("lxc", name, call.text(name)) for name in call.given if name not in _ABOUT}
-    for name in [name for name in given if setting.is_network(name)]:
-        given[name] = setting.with_mac("lxc", str(given[name]), setting.fresh_mac(api.rng))
+    given = _given(api, call)
     base: Conf = {"arch": "amd64", "ostype": "debian", "memory": 512, "swap": 512, "hostname": f"CT{call.vmid}"}
     guest = Guest(call.vmid, "lxc", call.node, base | given | {"rootfs": disk}, created_at=api.clock())
     return power.begin(api, call, "create", partial(_create, api, call, guest, pool))
+
+
+def create_machine(api: Api, call: Call) -> Any:
+    """Start a task that creates a virtual machine, or restores one; a disk such as ``local:8`` is allocated."""
+    api.cluster.need_quorum()
+    if call.text("archive"):
+        return _restore(api, call)
+    need_unused(api, call.vmid)
+    pool = find_pool(api, call)
+    conf = identity.of_new_machine(api.cluster.release, api.clock(), api.rng) | _given(api, call)
+    for number, volume in enumerate(volumes_of(conf)):
+        size = volume.volid.partition(":")[2]
+        if size.isdigit():
+            need_storage(api, volume.storage)
+            disk = f"{volume.storage}:{call.vmid}/vm-{call.vmid}-disk-{number}.raw"
+            conf[volume.key] = f"{str(conf[volume.key]).replace(volume.volid, disk)},size={size}G"
+    guest = Guest(call.vmid, "qemu", call.node, conf, created_at=api.clock())
+
+    def work(worker: Worker) -> None:
+        worker.spend(1)
+        api.cluster.create(guest)
+        api.cluster.power.create(guest)
+        _finish(api, guest, pool)
+        if call.flag("start"):
+            power.start_now(api, guest, worker)
+
+    return power.begin(api, call, "create", work)
+
+
+def _restore(api: Api, call: Call) -> str:
+    need_storage(api, call.text("storage", "local"))
+    return restore.begin(api, call, _given(api, call), find_pool(api, call))
+
+
+def _given(api: Api, call: Call) -> Conf:
+    """Return the settings among the parameters of a call; each network device has a MAC address."""
+    given = {name: setting.typed(call.kind, name, call.text(name)) for name in call.given if name not in _ABOUT}
+    for name in filter(setting.is_network, given):
+        given[name] = setting.with_mac(call.kind, str(given[name]), setting.fresh_mac(api.rng))
+    return given
 
 
 def _create(api: Api, call: Call, guest: Guest, pool: Pool | None, worker: Worker) -> None:
@@ -167,6 +206,7 @@ def find_pool(api: Api, call: Call) -> Pool | None:
 
 ROUTES = (
     Route("POST", "/nodes/{node}/lxc", create),
+    Route("POST", "/nodes/{node}/qemu", create_machine),
     Route("DELETE", "/nodes/{node}/lxc/{vmid}", destroy),
     Route("DELETE", "/nodes/{node}/qemu/{vmid}", destroy),
     *(Route("POST", f"/nodes/{{node}}/{kind}/{{vmid}}/template", template) for kind in ("lxc", "qemu")),

@@ -10,7 +10,7 @@ from nanny_ops.lab.pve.endpoint import power
 from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.shape.storage import usage
-from nanny_ops.lab.pve.state import snapshot
+from nanny_ops.lab.pve.state import identity, snapshot
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
@@ -145,6 +145,7 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
     snapshot.roll_back_volumes(guest, name, api.cluster.storages, worker.log)
     api.cluster.power.restore(guest, name)
     snapshot.roll_back(guest, name)
+    identity.renew_generation(guest.conf, api.rng)
     _unlock(api, guest, worker)
     if call.flag("start"):
         _start_again(api, call, guest)

@@ -1,6 +1,7 @@
 """Storages: what the installation calls them, of which type they are, what they may hold and what is on them."""
 
 from dataclasses import dataclass, field
+from typing import Any
 
 #: What a directory storage may hold in the lab.
 EVERYTHING = ("rootdir", "vztmpl", "backup", "snippets", "iso", "images")
@@ -27,6 +28,8 @@ class Volume:
     notes: str = ""
     #: A backup that no retention removes.
     protected: bool = False
+    #: The configuration of the guest in a backup.
+    conf: dict[str, Any] = field(default_factory=dict, compare=False)
 
 
 @dataclass
