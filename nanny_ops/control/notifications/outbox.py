@@ -63,7 +63,7 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
     }
     messages = []
     for event, work in found:
-        report, record = reports.get(work.id) if work else None, rule.with_plan(tx, event)
+        report, record = reports.get(work.id) if work else None, rule.with_plan(tx, target, event)
         # A person needs no second mail on the end of the work that a report is about; a program may.
         is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
         judged = chosen.without_holds(tx, target.team_id, record, settings, now) if target.type == "apprise" else record

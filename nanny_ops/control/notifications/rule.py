@@ -88,14 +88,16 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     return "all" in target.rules or ("failures" in target.rules and level in {"failure", "warning"})
 
 
-def with_plan(tx: Tx, event: Event) -> Record:
+def with_plan(tx: Tx, target: Target, event: Event) -> Record:
     """Return the record of an event, with the detail ``planned`` if it is no news.
 
     That is so if a reboot or a node maintenance explains it, and for the end of a step that its parent takes up again.
+    A person hears the result from that parent. A program gets every failure but an attempt that another one follows.
     """
     record: Record = event.payload["record"]
     step = step_of(tx, record)
-    if step is not None and step_event.is_taken_up(tx, step):
+    is_no_news = step_event.is_taken_up if target.type == "apprise" else step_event.has_next_attempt
+    if step is not None and is_no_news(tx, step):
         return {**record, "detail": {**record["detail"], "planned": True}}
     if record["kind"] not in REBOOT_EVENTS or not record["cluster"]:
         return record

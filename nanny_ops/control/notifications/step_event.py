@@ -17,6 +17,7 @@ from nanny_ops.protocol.patch_report import restored
 KINDS = frozenset({"patch.ended", "reboot.ended", "rollback.ended", "drain.ended"})
 #: Ends after which a rollout checks the guest or rolls it back, where it can; otherwise the target has failed.
 _DOUBTFUL = frozenset({StepEnd.OUT_OF_SIGHT, StepEnd.INTERRUPTED, StepEnd.BROKEN_AND_MOVED})
+_TRIED_AGAIN = frozenset({Next.FOLLOW, Next.RETRY})
 
 
 def parent_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
@@ -41,7 +42,18 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
     if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
         return True
-    return step_end.follows(end) in {Next.FOLLOW, Next.RETRY, Next.AWAIT_LOCK}
+    return step_end.follows(end) in {*_TRIED_AGAIN, Next.AWAIT_LOCK}
+
+
+def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order has changed nothing and its rollout tries it again; not so once that is given up."""
+    parent = parent_of(tx, order)
+    if parent is None or parent.kind != "rollout":
+        return False
+    if step_end.follows(patch_verdict.end_of(tx, order)) not in _TRIED_AGAIN:
+        return False
+    target = _target(tx, order)
+    return target is None or target.state == "pending"  # a target forgets an order when it gets the next attempt
 
 
 def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
@@ -63,7 +75,7 @@ def is_undecided(tx: Tx, order: StoredOrder) -> bool:
     end = patch_verdict.end_of(tx, order)
     if order.kind == "reboot" or order.request.get("dry_run_probes"):
         return end in _DOUBTFUL or order.outcome not in GOOD
-    return end in _DOUBTFUL
+    return end in _DOUBTFUL or step_end.follows(end) in _TRIED_AGAIN
 
 
 def _target(tx: Tx, order: StoredOrder) -> Target | None:

@@ -23,7 +23,6 @@ from nanny_ops.protocol.text.clock import stamp_optional
 
 #: The states in which a rollout starts orders.
 ACTIVE = frozenset({"waiting", "running", "baking"})
-_RING_EVENTS = frozenset({"ring_started", "ring_passed"})
 
 
 @dataclass(frozen=True)
@@ -109,10 +108,8 @@ class Run:
             self.emit(event)
 
     def emit(self, event: str, **more: Any) -> None:
-        """Emit a fleet event; a patch by hand has none about its ring."""
+        """Emit a fleet event."""
         progress = self.progress
-        if self.request.by_hand and event in _RING_EVENTS:
-            return
         detail = {"state": progress.state, "reason": self.order.reason, "ring": self.ring.name}
         more = {**detail, "schedule_id": progress.schedule_id, "counts": dict(self.counts()), **more}
         if self.request.by_hand:

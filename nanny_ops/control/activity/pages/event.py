@@ -36,12 +36,18 @@ TITLES = {
 async def list_events(visit: AsVisit, paging: Paging, kind: str = "") -> Response:
     """Show events, newest first."""
     listed = await event_api.list_events(visit.person, visit.control, paging, kind)
+    listed.items = [event for event in listed.items if not _is_ring_by_hand(event)]
     nouns = sorted({name.partition(".")[0] for name in KINDS})
     values = [value for event in listed.items for value in event["detail"].values()]
     mentions = await visit.control.database.read(lambda tx: mention.read(tx, visit.person, values))
     return visit.render(
         "event_list.html", mentions=mentions, listed=listed, kind=kind, nouns=nouns, heading=_heading, result=_result
     )
+
+
+def _is_ring_by_hand(event: dict[str, Any]) -> bool:
+    """Return whether an event is about the only ring of a patch by hand, whose user knows of no ring."""
+    return bool(event["detail"].get("by_hand") and event["kind"].startswith("rollout.ring_"))
 
 
 def _result(event: dict[str, Any], row: NamedOrder | None) -> tuple[str, str]:

@@ -103,3 +103,29 @@ def test_an_interrupted_patch_that_fails_its_target_is_told(mail: Site, night: S
     night.machines["web1"].prevented = {"apply": [("unknown", StepEnd.INTERRUPTED)]}
     messages = play(mail, night, {"select": {"names": ["web1"]}})
     assert "patch.ended" in [message["data"]["kind"] for message in messages]
+
+
+def test_a_webhook_gets_each_event_of_a_patch_by_hand(site: Site, night: ScheduledFleet) -> None:
+    site.add(rules=["all"], events=["rollout"])
+    watch_all(night)
+    kinds = [message["data"]["kind"].removeprefix("rollout.") for message in play(site, night, by_hand())]
+    assert kinds == ["created", "started", "ring_started", "ring_passed", "ended"]
+
+
+@pytest.mark.parametrize(
+    ("end", "failures", "severities"),
+    [
+        (StepEnd.NO_NETWORK, 9, ["info", "info", "failure"]),
+        (StepEnd.PACKAGES_LOCKED, 9, ["info", "info", "failure"]),
+        (StepEnd.NO_NETWORK, 1, ["info", "success"]),
+        (StepEnd.INTERRUPTED, 1, ["failure", "success"]),
+    ],
+)
+def test_a_webhook_gets_a_failed_patch_as_a_failure_unless_another_attempt_follows(
+    site: Site, night: ScheduledFleet, end: StepEnd, failures: int, severities: list[str]
+) -> None:
+    site.add(rules=["all"], events=["patch.ended"])
+    watch_all(night)
+    night.machines["web1"].prevented = {"apply": [("script_failed", end)] * failures}
+    messages = play(site, night, by_hand())
+    assert [one["severity"] for one in messages if one["data"]["detail"]["mode"] == "apply"] == severities
