@@ -8,6 +8,7 @@ import ssl
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from types import TracebackType
 from typing import IO, Any
 from urllib.parse import urlsplit
@@ -56,7 +57,9 @@ from nanny_ops.errors import (
     Unauthorized,
     Unavailable,
     Unreachable,
+    ValidationFailed,
 )
+from nanny_ops.protocol.logic import newer_fields
 
 #: Connect and read timeouts of one attempt, in seconds.
 CONNECT, CHUNK_SIZE = 10.0, 30.0
@@ -202,14 +205,26 @@ class Client(
         repeatable: bool = False,
         timeout: float | None = None,
     ) -> httpx.Response:
-        """Send a request; retry an idempotent one after a broken connection, 429 or 503. Raises NannyError."""
-        tries = TRIES if repeatable else 1
+        """Send a request with only those newer fields that it needs, so that an older control plane takes it."""
+        if method == "POST" and isinstance(body, dict):
+            body = newer_fields.to_create(path, body)
         wait = self._http.timeout if timeout is None else httpx.Timeout(timeout, connect=CONNECT)
+        request = partial(
+            self._http.request, method, path, content=content, params=query, headers=headers, timeout=wait
+        )
+        while True:  # each round has one field less
+            try:
+                return self._try(partial(request, json=body), TRIES if repeatable else 1)
+            except ValidationFailed as error:
+                body = newer_fields.without_refused(body, error.field) if isinstance(body, dict) else None
+                if body is None:
+                    raise
+
+    def _try(self, send: Callable[[], httpx.Response], tries: int) -> httpx.Response:
+        """Send a request; retry it after a broken connection, 429 or 503. Raises NannyError."""
         for attempt in range(tries):
             try:
-                answer = self._http.request(
-                    method, path, json=body, content=content, params=query, headers=headers, timeout=wait
-                )
+                answer = send()
             except httpx.TransportError as error:
                 if known := diagnosis(self.url, error):
                     raise known from error

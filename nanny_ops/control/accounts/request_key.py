@@ -9,17 +9,13 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.logic import newer_fields
 
 #: How long a key is valid.
 LIFETIME = timedelta(days=1)
-#: Fields that requests got after keys were first stored. At their defaults they are no part of a digest, so that a
-#: request that is repeated across an upgrade is still the same.
-ADDED_FIELDS = frozenset(
-    {"allow_quorum_loss", "canary", "cves", "restart_except", "restart_services"}
-    | {"accept_outside_data", "include_held", "keep_backups", "rehearse", "run_updaters", "update_images"}
-    | {"by_hand", "ignore_exclusion"}
-    | {"after_failure", "halt_on", "if_gone", "if_untested", "min_age_hours", "recheck_minutes", "versions"}
-)
+#: At their defaults, newer fields are no part of a digest, so that a request that is repeated across an upgrade is
+#: still the same. Releases have stored digests that include the three exceptions.
+ADDED_FIELDS = frozenset(newer_fields.DEFAULTS) - {"force", "start", "wait_for_repair_seconds"}
 
 
 @dataclass(frozen=True)

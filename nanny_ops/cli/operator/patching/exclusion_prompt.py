@@ -21,7 +21,7 @@ def for_patch(guests: Sequence[dict[str, Any] | None], *, ignores: bool, may_ask
     """
     lines = describe(guests)
     if not lines:
-        return {}  # a control plane before 0.5.0 does not know the field
+        return {}
     if not ignores and not (may_ask and sys.stdin.isatty()):
         raise Conflict(f"{' '.join(lines)} Nothing was changed; to patch it this once, add --ignore-exclusion.")
     print_lines(lines, err=True)

@@ -21,12 +21,6 @@ def split_values(given: Iterable[str] | None) -> list[str]:
     return [word for text in given or () for word in _SEPARATORS.split(text) if word]
 
 
-def included(given: Iterable[str] | None) -> dict[str, list[str]]:
-    """Return the field of ``--include-held``, or none without it: a control plane before 0.5.0 would refuse it."""
-    names = split_values(given)
-    return {"include_held": names} if names else {}
-
-
 def numbers(given: Iterable[str] | None) -> dict[str, Any]:
     """Return ``vmids`` and ``ranges`` of texts such as ``100`` and ``100-120``. Raises SettingsError."""
     found: dict[str, Any] = {"vmids": [], "ranges": []}

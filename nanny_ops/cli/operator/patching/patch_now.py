@@ -75,7 +75,7 @@ def now(
     policy: dict[str, Any] = {"security_only": security_only, "exclude": patch_choice.split_values(exclude)}
     policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
     policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
-    policy |= patch_choice.included(include_held)
+    policy |= {"include_held": patch_choice.split_values(include_held)}
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in patch_choice.split_values(names) or names]
         found = list({target.label: target for target in named}.values())

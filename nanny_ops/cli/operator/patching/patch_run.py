@@ -278,7 +278,7 @@ def _order(typed: RawOptions) -> dict[str, Any]:
         "mode": "apply" if typed.apply else "dry-run",
         "exclude": patch_choice.split_values(typed.exclude),
         "only": patch_choice.split_values(typed.only),
-        **patch_choice.included(typed.include_held),
+        "include_held": patch_choice.split_values(typed.include_held),
         "cves": patch_choice.split_values(typed.cve),
         "restart_except": patch_choice.split_values(typed.restart_except),
         "update_images": typed.images,

@@ -25,6 +25,7 @@ from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
+from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.choice import refusal
 
@@ -352,10 +353,11 @@ def _to_reset(context: typer.Context, unset: list[str] | None) -> list[str]:
 
 def _replace(client: Client, old: Schedule, request: dict[str, Any], *, dry: bool, may_ask: bool) -> Schedule:
     """Replace a definition; if that ends an exclusion, ask first at a terminal, and warn elsewhere."""
+    body = newer_fields.to_replace(request, asdict(old))
     asks = may_ask and not dry and lost_exclusion.is_attended()
     if asks and lost_exclusion.drops_some(vars(old.exclude), request["exclude"]):
-        lost_exclusion.confirm(old, client.replace_schedule(old.id, request, dry=True))
-    changed = client.replace_schedule(old.id, request, dry=dry)
+        lost_exclusion.confirm(old, client.replace_schedule(old.id, body, dry=True))
+    changed = client.replace_schedule(old.id, body, dry=dry)
     if not asks:
         lost_exclusion.warn_of(old, changed, is_stored=not dry)
     lost_exclusion.warn_of_packages(old, changed, is_stored=not dry)

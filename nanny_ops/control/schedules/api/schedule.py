@@ -1,7 +1,7 @@
 """Schedules: create, change, pause, skip and run them, and see them as a calendar."""
 
 import base64
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict, dataclass, fields, replace
 from datetime import datetime
@@ -17,6 +17,7 @@ from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.http.caller import AsPerson
+from nanny_ops.control.http.older_client import Sent, SentBody
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.notifications import store as notification_store
@@ -72,9 +73,9 @@ FEED: dict[int | str, dict[str, Any]] = {
     200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
 }
 NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
-#: Clients of earlier releases send back a schedule without these.
-NEWER_TERMS = frozenset({"halt_on", "after_failure", "recheck_minutes"})
-NEWER_OPTIONS = frozenset({"keep_backups"})
+#: Since 0.4.0 these keep their values for every client that leaves them out.
+KEPT_TERMS = frozenset({"halt_on", "after_failure", "recheck_minutes"})
+KEPT_OPTIONS = frozenset({"keep_backups"})
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
 
@@ -124,17 +125,6 @@ class Pause(SchedulePause):
 
 
 Definition = Annotated[ScheduleDefinition, Body(openapi_examples=EXAMPLES)]
-
-
-async def _unsent(request: Request) -> Collection[str]:
-    """Return the newer terms and options that the body lacks; a malformed one is refused by its own validation."""
-    with suppress(ValueError, TypeError, AttributeError, RecursionError):
-        sent = await request.json()
-        return NEWER_TERMS.difference(sent) | NEWER_OPTIONS.difference(sent.get("policy", ()))
-    return ()
-
-
-Unsent = Annotated[Collection[str], Depends(_unsent)]
 
 
 async def subscriber(request: Request) -> Person:
@@ -212,18 +202,19 @@ async def get_schedule(
 
 @router.put("/{schedule_id}", responses=REFUSED)
 async def replace_schedule(
-    schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False, unsent: Unsent = ()
+    schedule_id: Key, body: Definition, person: AsPerson, control: Control, dry: Dry = False, sent: Sent = None
 ) -> Schedule:
     """Replace the definition of a schedule; work that has started keeps the old one. Needs operator.
 
     `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
 
     `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure` and `recheck_minutes`, unless
-    ``careful`` is true and gives the schedule other careful defaults that it lacked.
+    ``careful`` is true and gives the schedule other careful defaults that it lacked. So does a field that is newer
+    than the client; for a program that names no release, that is each field since 0.5.0, such as `policy.run_updaters`.
     """
-    if unsent:
+    if sent is not None:
         stored = await control.database.read(lambda tx: schedule_service.visible(tx, person, schedule_id))
-        body = _with_stored(body, stored.definition, unsent)
+        body = _with_stored(body, stored.definition, sent)
     request, night, shown, checked = await _check(control, person, schedule_id, body, dry=dry)
     if dry:
         return shown
@@ -297,21 +288,22 @@ async def run_schedule(
     return await _write(control, lambda tx, now: schedule_service.run_now(tx, person, schedule_id, request, now))
 
 
-def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, unsent: Collection[str]) -> ScheduleDefinition:
+def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, sent: SentBody) -> ScheduleDefinition:
     """Return a definition with the stored values of what an earlier release could not send."""
-    options_kept = {name: getattr(old.policy, name) for name in NEWER_OPTIONS.intersection(unsent)}
-    body = replace(body, policy=replace(body.policy, **options_kept))
+    names = {*sent.unknown_fields(ScheduleRequest), *KEPT_TERMS, *KEPT_OPTIONS}
     is_same_work = (old.offline, old.maintenance is None) == (body.offline, body.maintenance is None)
-    if not is_same_work or (body.careful and _becomes_careful(old, body)):
-        return body
-    return replace(body, **{name: getattr(old, name) for name in NEWER_TERMS.intersection(unsent)})
+    if not is_same_work:  # the terms of one kind of work are refused for another
+        names -= {field.name for field in fields(ScheduleRequest)}
+    if body.careful and _becomes_careful(old, body):
+        names -= careful.WORDS.keys()
+    return sent.keep(body, old, names)
 
 
 def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:
     """Return whether a schedule gains careful defaults beside the newer terms; one that is sent again gains none."""
     if old.policy.mode != "apply":
         return new.policy.mode == "apply"
-    return bool(careful.missing(asdict(old)).keys() - careful.missing(asdict(new)).keys() - NEWER_TERMS)
+    return bool(careful.missing(asdict(old)).keys() - careful.missing(asdict(new)).keys() - KEPT_TERMS)
 
 
 async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:

@@ -63,7 +63,7 @@ def test_request_keys_are_scoped_by_team() -> None:
     ],
 )
 def test_a_request_has_the_digest_that_the_last_release_stored(record: type, body: dict, released: str) -> None:
-    """A new field of a request belongs into ``ADDED_FIELDS``."""
+    """A new field of a request belongs into ``newer_fields.ADDED``."""
     person = Person("user-1", "a@example.com", "a", False, {})
     assert request_key.read(person, "k", msgspec.convert(body, record)).digest.startswith(released)
 

@@ -1,0 +1,116 @@
+"""The fields that users' requests have gained since their first release, and when a client leaves them out.
+
+A control plane refuses a field that it does not know, since a misspelt exclusion would patch too much. So a client
+sends a newer field only if it is set. ``control/http/older_client.py`` has the rule for the other direction.
+"""
+
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Any
+
+Release = tuple[int, int]
+#: Release -> the fields that it has added, with their defaults.
+ADDED: dict[Release, dict[str, Any]] = {
+    (0, 2): {"force": False},
+    (0, 3): {
+        "accept_outside_data": [],
+        "after_failure": "wait",
+        "allow_quorum_loss": False,
+        "canary": False,
+        "cves": [],
+        "halt_on": "outcome",
+        "if_gone": "skip",
+        "if_untested": "install",
+        "min_age_hours": 0,
+        "recheck_minutes": 0,
+        "rehearse": False,
+        "restart_except": [],
+        "restart_services": False,
+        "update_images": False,
+        "versions": "newest",
+    },
+    (0, 4): {"keep_backups": False, "wait_for_repair_seconds": 0},
+    (0, 5): {
+        "by_hand": False,
+        "heartbeat": False,
+        "ignore_exclusion": False,
+        "include_held": [],
+        "run_updaters": False,
+        "start": False,
+    },
+    (0, 6): {"guest_ids": []},
+}
+DEFAULTS = {name: default for added in ADDED.values() for name, default in added.items()}
+#: The requests that have such fields. In others, the same names may be a user's own.
+PATHS = frozenset(
+    {
+        "/api/maintenances",
+        "/api/notifications",
+        "/api/orders",
+        "/api/patch-batches",
+        "/api/patches",
+        "/api/reboots",
+        "/api/release-upgrades",
+        "/api/rollouts",
+        "/api/rollouts/plan",
+        "/api/schedules",
+    }
+)
+#: The fields of those requests that hold further records.
+_RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "select"})
+#: A new schedule may get careful values for these if they are left out, so there a default is a choice.
+_CAREFUL = frozenset({"after_failure", "halt_on", "recheck_minutes", "restart_services", "versions"})
+#: Without these the same is installed; it is only shown and told in another way.
+_DISPENSABLE = frozenset({"by_hand"})
+
+
+def added_after(release: Release) -> frozenset[str]:
+    """Return the names of the fields that a release does not know."""
+    return frozenset(name for since, added in ADDED.items() if since > release for name in added)
+
+
+def to_create(path: str, request: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the body of a POST without the newer fields that have their defaults."""
+    if path not in PATHS:
+        return dict(request)
+    chosen = _CAREFUL if path == "/api/schedules" else frozenset()
+    return _without_defaults(request, {}, chosen)
+
+
+def to_replace(request: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the body of a PUT without the newer fields that have their defaults, unless that resets a stored value."""
+    return _without_defaults(request, stored, frozenset())
+
+
+def without_refused(request: Mapping[str, Any], field: str) -> dict[str, Any] | None:
+    """Return a request without a newer field that was refused, as in ``policy.cves``; None if it needs the field."""
+    *parents, name = field.split(".")
+    shorter = deepcopy(dict(request))
+    record: Any = shorter
+    try:
+        for parent in parents:
+            record = record[int(parent) if parent.isdecimal() else parent]
+        value = record.pop(name)
+    except (LookupError, TypeError, AttributeError):
+        return None
+    if _is_default(name, value) or (name in _DISPENSABLE and value is True):
+        return shorter
+    return None
+
+
+def _without_defaults(record: Mapping[str, Any], stored: Mapping[str, Any], chosen: frozenset[str]) -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for name, value in record.items():
+        old = stored.get(name, value)
+        if name in _RECORDS and isinstance(value, Mapping):
+            found[name] = _without_defaults(value, old or {}, chosen)
+        elif name in _RECORDS and isinstance(value, list) and value == old:
+            found[name] = [_without_defaults(item, {}, chosen) if isinstance(item, Mapping) else item for item in value]
+        elif name in chosen or value != old or not _is_default(name, value):
+            found[name] = value
+    return found
+
+
+def _is_default(name: str, value: object) -> bool:
+    """Compare the types too, so that a 0 in place of ``false`` is still refused."""
+    return name in DEFAULTS and type(value) is type(DEFAULTS[name]) and value == DEFAULTS[name]
