@@ -11,7 +11,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations, package_changes, patch_reports
 from nanny_ops.control.db.tables.proxmox import guests, nodes
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
-from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs, schedules
+from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.patching.store import caveat_store
@@ -214,8 +214,8 @@ def not_begun(tx: Tx, keys: Collection[str]) -> set[str]:
 
 def page(tx: Tx, teams: Collection[str], limit: int, offset: int) -> tuple[list[tuple[str, str, str, datetime]], int]:
     """Return ID, team, name and start of runs and of work without a schedule, newest first, and the total."""
-    runs: Select[Any] = select(schedule_runs.c.id, schedules.c.team_id, schedules.c.name, schedule_runs.c.start_at)
-    runs = runs.join(schedules).where(schedules.c.team_id.in_(teams), schedule_runs.c.state != "skipped")
+    runs: Select[Any] = select(*schedule_runs.c["id", "team_id", "name", "start_at"])
+    runs = runs.where(schedule_runs.c.team_id.in_(teams), schedule_runs.c.state != "skipped")
     name = func.coalesce(func.nullif(rollouts.c.name, ""), operations.c.kind)
     is_maintenance = (operations.c.kind == "maintenance") & (_MODE_OF_POLICY == "apply") & (_SCHEDULE == "")
     once = select(operations.c.id, operations.c.team_id, name, operations.c.created_at).outerjoin(rollouts)

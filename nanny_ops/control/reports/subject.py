@@ -38,6 +38,7 @@ class Subject:
     #: The state of the parent.
     state: str = ""
     run: Run | None = None
+    #: None also if the schedule of its run was deleted.
     schedule: Schedule | None = None
 
     @property
@@ -105,11 +106,12 @@ def _awaits_rollback(tx: Tx, parent: StoredOrder | None) -> bool:
 
 
 def _of_run(tx: Tx, run: Run | None) -> Subject | None:
-    if run is None or (schedule := schedule_store.get(tx, run.schedule_id)) is None:
+    if run is None:
         return None
+    schedule = schedule_store.get(tx, run.schedule_id)
     parent = order_store.find(tx, run.order_id) if run.order_id else None
     state = _describe(tx, parent)[0] if parent else ""
-    return Subject(run.id, schedule.team_id, schedule.name, run.start_at, parent, state, run, schedule)
+    return Subject(run.id, run.team_id, run.name, run.start_at, parent, state, run, schedule)
 
 
 def _of_parent(tx: Tx, order_id: str, at: datetime) -> Subject | None:

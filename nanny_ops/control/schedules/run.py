@@ -81,7 +81,9 @@ def new_run(schedule: Schedule, span: Span, state: str, reason: str = "") -> Run
     """Return the run of an occurrence, not yet stored."""
     return Run(
         id=f"occurrence-{uuid.uuid4()}",
+        team_id=schedule.team_id,
         schedule_id=schedule.id,
+        name=schedule.name,
         occurrence=span.start,
         start_at=span.start,
         end_at=span.end,

@@ -99,6 +99,7 @@ def change(
     if not (fields := definition.changed_fields(old.request, new.request)):
         return old if night is None else advance(tx, old, now, sets_time=True)
     new = schedule_store.change(tx, old, **vars(replace(new, prepared_for=None)))
+    schedule_run_store.rename(tx, new.id, new.name)
     work.withdraw_unstarted(tx, new, now)
     SCHEDULES.log(tx, new, "change", "changed", now, fields=fields)
     return _covering(tx, advance(tx, new, now, sets_time=night is not None), now)

@@ -83,7 +83,10 @@ schedule_runs = Table(
     "schedule_runs",
     metadata,
     Column("id", Id, primary_key=True),
-    Column("schedule_id", Id, ForeignKey("schedules.id"), nullable=False),
+    team(),
+    # No foreign key: a run is also its report, which outlives the schedule.
+    Column("schedule_id", Id, nullable=False),
+    Column("name", String(64), nullable=False),
     Column("occurrence", Instant),
     Column("start_at", Instant, nullable=False),
     Column("end_at", Instant, nullable=False, index=True),

@@ -21,7 +21,10 @@ class Run:
     """A run; ``occurrence`` is None if a user started it, ``order_id`` is its rollout or node maintenance."""
 
     id: str
+    team_id: str
     schedule_id: str
+    #: The name of its schedule, which may have been deleted.
+    name: str
     occurrence: datetime | None
     start_at: datetime
     end_at: datetime
@@ -40,6 +43,11 @@ def change(tx: Tx, run: Run, **values: Any) -> Run:
     """Change columns of a run and return it."""
     tx.connection.execute(update(rows).where(rows.c.id == run.id).values(**values))
     return replace(run, **values)
+
+
+def rename(tx: Tx, schedule_id: str, name: str) -> None:
+    """Give the runs of a schedule its new name."""
+    tx.connection.execute(update(rows).where(rows.c.schedule_id == schedule_id, rows.c.name != name).values(name=name))
 
 
 def get_open(tx: Tx, schedule_id: str) -> Run | None:

@@ -9,8 +9,8 @@ import msgspec
 from sqlalchemy import bindparam, delete, func, insert, select, union_all, update
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.schedule import schedule_runs, windows
 from nanny_ops.control.db.tables.schedule import schedules as rows
+from nanny_ops.control.db.tables.schedule import windows
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.protocol.schedule import ScheduleRequest
 
@@ -84,8 +84,7 @@ def change(tx: Tx, schedule: Schedule, **values: Any) -> Schedule:
 
 
 def remove(tx: Tx, key: str) -> None:
-    """Delete a schedule with its runs."""
-    tx.connection.execute(delete(schedule_runs).where(schedule_runs.c.schedule_id == key))
+    """Delete a schedule; its runs stay, as reports, until retention deletes them."""
     tx.connection.execute(delete(rows).where(rows.c.id == key))
 
 

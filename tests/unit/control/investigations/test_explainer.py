@@ -285,7 +285,16 @@ async def test_a_release_upgrade_is_explained_on_its_page_and_in_the_next_report
     await Explainer(advisor, database, settings, lambda: now).round()
     assert "from Debian 12 to 13" in sent_to(model)
     start = now + timedelta(days=1)
-    run = Run(id="r", schedule_id="s", occurrence=start, start_at=start, end_at=start, state="closed")
+    run = Run(
+        id="r",
+        team_id="t",
+        schedule_id="s",
+        name="weekly",
+        occurrence=start,
+        start_at=start,
+        end_at=start,
+        state="closed",
+    )
     subject = report_subject.Subject("r", TEAM, "weekly", start, run=run)
     (item,) = database.read_now(lambda tx: list(release_upgrades.items(tx, subject)))
     assert item.lines[-2].endswith("<b>nginx</b> lost a module.")

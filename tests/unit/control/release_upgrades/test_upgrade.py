@@ -183,6 +183,15 @@ def test_the_report_of_the_next_run_names_it(
     finish(fleet, place(fleet), now, outcome)
     Reporter(fleet).finish(place_patch(fleet, "apply"), "nginx")
     start = now + timedelta(days=days)
-    run = Run(id="r", schedule_id="s", occurrence=start, start_at=start, end_at=start, state="closed")
+    run = Run(
+        id="r",
+        team_id="t",
+        schedule_id="s",
+        name="weekly",
+        occurrence=start,
+        start_at=start,
+        end_at=start,
+        state="closed",
+    )
     items = change(fleet, lambda tx: list(release_upgrades.items(tx, Subject("r", TEAM, "weekly", start, run=run))))
     assert [(item.name, item.status) for item in items] == [("web1", status) for status in statuses]

@@ -25,10 +25,12 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import NotFound
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.support.operator_client import EMAIL, sign_in_as, submit
+from tests.unit.control.schedules.site import schedule_request
 
 HOLDS = "/api/package-exceptions"
 LIBS = ["libssl", "libxml"]
@@ -276,6 +278,16 @@ def test_a_schedule_that_names_its_suspect_installs_its_other_packages(sim: Pack
     sim.night()
     sim.night()
     assert sim.pending()["shop"] == ["libxml", "cart"]
+
+
+def test_a_report_outlives_its_schedule(held: PackagedFleet, fleet: TestClient, console: TestClient) -> None:
+    run_id = held.runs()[0].id
+    held.call(schedule_service.change, "web", schedule_request(name="nights", select={}, all=True))
+    held.call(schedule_service.remove, "nights")
+    assert (run_id, "nights") in [(item["id"], item["name"]) for item in fleet.get("/api/reports").json()["items"]]
+    text = words_of(console.get(f"/console/reports/{run_id}"))
+    assert "nights: 1 rolled back, 1 patched" in text
+    assert "Next run" not in text
 
 
 def test_the_hold_of_a_user_cannot_be_included(held: PackagedFleet, fleet: TestClient) -> None:

@@ -17,7 +17,6 @@ def test_everything_but_people_and_tokens_belongs_to_a_team() -> None:
         "corpus_documents",
         "notification_deliveries",
         "notification_failures",
-        "schedule_runs",
         "second_factors",
         "window_calendars",
     }  # by what they are of

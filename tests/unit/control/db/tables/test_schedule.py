@@ -9,12 +9,20 @@ from sqlalchemy.exc import IntegrityError
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.protocol.text.clock import EPOCH, TICK
+from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.schedules.site import ScheduledFleet
 
 
 def test_an_occurrence_has_one_run(night: ScheduledFleet) -> None:
     run = schedule_run_store.Run(
-        id="first", schedule_id=night.add(), occurrence=EPOCH, start_at=EPOCH, end_at=EPOCH + TICK, state="closed"
+        team_id=TEAM,
+        name="web",
+        id="first",
+        schedule_id=night.add(),
+        occurrence=EPOCH,
+        start_at=EPOCH,
+        end_at=EPOCH + TICK,
+        state="closed",
     )
     night.database.write_now(lambda tx: schedule_run_store.add(tx, run))
     with pytest.raises(IntegrityError):
