@@ -56,6 +56,7 @@ KINDS: dict[str, str] = {
     "maintenance.overrun": "a node is still in maintenance at the end of the window",
     "maintenance.aborting": "a maintenance was aborted and migrates the guests back",
     "maintenance.ended": "a maintenance has ended; outcome and reason",
+    "snapshot.found": "snapshots that counted as gone are listed again, and stay for at least 7 days; reason",
     "backup.failed": "a backup failed; the task and its error",
     "patch.ended": "a patch has ended, except scheduled dry runs; outcome, target, agent and id",
     "patch.waiting": "a release upgrade has failed and waits for a repair; target, agent, id, failure, and until when",

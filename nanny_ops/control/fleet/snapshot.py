@@ -12,22 +12,28 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import Place
-from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.fleet_events import Change, Place
+from nanny_ops.control.fleet.snapshot_status import LAG, LastReadings, Presence, find_listed, has_own_name
 from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol import snapshot as protocol
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.pve.guest import Snapshot as ListedSnapshot
 from nanny_ops.protocol.pve.inventory import Fact
 from nanny_ops.protocol.pve.proxmox import LxcReport, QemuReport
 from nanny_ops.protocol.snapshot import SnapshotRow
 from nanny_ops.protocol.text.clock import EPOCH, from_seconds, parse_reported, stamp_optional
+from nanny_ops.protocol.text.plural import counted
 
 #: The time by which a list must be newer than a removal to prove that it failed: clocks differ, lists are cached.
 LONG_LAG = timedelta(minutes=10)
+#: A snapshot that has counted as gone for this long is announced when it is listed again, and then stays for a while.
+MISSED_AFTER, NOTICE = timedelta(hours=1), timedelta(days=7)
 #: Days that rows of removed snapshots and backups are kept.
 KEPT_DAYS = 90
 LISTS = "guest.snapshots"
@@ -40,7 +46,8 @@ class Reading:
 
     vmid: int
     kind: str
-    snapshots: Mapping[str, Any]
+    name: str
+    snapshots: Sequence[ListedSnapshot]
     at: datetime
 
 
@@ -58,22 +65,31 @@ def readings(
         kind = "lxc" if isinstance(report, LxcReport) else "qemu"
         line = lines.get(guest_key(kind, report.vmid)) or lines.get("")
         if report.snapshots is not None:
-            listed = {snapshot.name: snapshot for snapshot in report.snapshots}
-            yield Reading(vmid=report.vmid, kind=kind, snapshots=listed, at=min(_instant(line) or fallback, now))
+            at = min(_instant(line) or fallback, now)
+            yield Reading(vmid=report.vmid, kind=kind, name=report.name, snapshots=report.snapshots, at=at)
 
 
 def reconcile(tx: Tx, place: Place, agent_id: str, read: Collection[Reading], now: datetime) -> None:
     """Compare the stored snapshots and backups of some guests with the lists of Proxmox VE, and update their states."""
     known = snapshot_store.of_guests(tx, place.scope, {item.vmid for item in read})
+    found_again: list[Reading] = []
     for item in read:
         rows = {row.name: row for row in known if row.vmid == item.vmid and row.kind == "snapshot"}
         for row in rows.values():
-            _compare(tx, row, item, now)
-        for name, listed in item.snapshots.items():
+            entry = find_listed(row, item.snapshots, item.name)
+            if entry is None:
+                _note_absence(tx, row, item, now)
+                continue
+            _note_presence(tx, row, entry, item, now)
+            if _was_missed(row, now):
+                found_again.append(item)
+        for name, listed in {entry.name: entry for entry in item.snapshots}.items():
             # Its node removes the snapshot of a rehearsal with the clone, and the verdict says if it cannot.
             is_rehearsal = name.startswith(protocol.PREFIX + protocol.REHEARSAL)
-            if name.startswith(protocol.PREFIX) and name not in rows and not is_rehearsal:
+            if has_own_name(listed, item.name) and name not in rows and not is_rehearsal:
                 _claim(tx, place, agent_id, item, listed, now)
+    if found_again:
+        fleet_events.emit(tx, place, [_announcement(found_again, now)], now)
 
 
 def page(
@@ -116,13 +132,13 @@ def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]
     return left
 
 
-def _compare(tx: Tx, row: Snapshot, read: Reading, now: datetime) -> None:
-    listed = read.snapshots.get(row.name)
-    if listed is None:
-        # If it was listed before, that reading was older, whatever the time of this one.
-        if row.state in EXISTING_STATES and (row.seen_at or read.at - (row.made_at or row.created_at) > LAG):
-            mark(tx, row, "gone", now, reason=VANISHED)
-        return
+def _note_absence(tx: Tx, row: Snapshot, read: Reading, now: datetime) -> None:
+    # If it was listed before, that reading was older, whatever the time of this one.
+    if row.state in EXISTING_STATES and (row.seen_at or read.at - (row.made_at or row.created_at) > LAG):
+        mark(tx, row, "gone", now, reason=VANISHED)
+
+
+def _note_presence(tx: Tx, row: Snapshot, listed: ListedSnapshot, read: Reading, now: datetime) -> None:
     seen = replace(
         row,
         seen_at=max(row.seen_at or EPOCH, read.at),
@@ -133,11 +149,29 @@ def _compare(tx: Tx, row: Snapshot, read: Reading, now: datetime) -> None:
         seen = replace(
             seen, state="kept" if row.operation_id else "foreign", state_at=now, reason=reason, removed_by=None
         )
+    if _was_missed(row, now) and row.expires_at is not None:
+        seen = replace(seen, expires_at=max(row.expires_at, now + NOTICE))
     if seen != row:
         snapshot_store.put(tx, seen, known=True)
 
 
-def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: Any, now: datetime) -> None:
+def _was_missed(row: Snapshot, now: datetime) -> bool:
+    """Return whether a snapshot has counted as gone for longer than readings in the wrong order explain."""
+    return row.state == "gone" and now - row.state_at > MISSED_AFTER
+
+
+def _announcement(guests: Sequence[Reading], now: datetime) -> Change:
+    """Return the event for snapshots that are listed again; ``guests`` has the guest of each."""
+    names = join_names(list(dict.fromkeys(guest.name for guest in guests)))
+    reason = (
+        f"Proxmox VE still has {counted(len(guests), 'snapshot')} that nanny-ops had listed as gone. "
+        f"None expires before {stamp_optional(now + NOTICE)}; 'nanny-ops snapshot list' shows which expire when. "
+        "'nanny-ops snapshot prune' frees the space now, and the setting snapshot_prune=off keeps all snapshots."
+    )
+    return Change("snapshot.found", guest_key(guests[0].kind, guests[0].vmid), name=names, detail={"reason": reason})
+
+
+def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: ListedSnapshot, now: datetime) -> None:
     """Record a snapshot that no order has reported; its description may name the order that made it."""
     made_by = protocol.maker_of(listed.description)
     creator = snapshot_store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None

@@ -1,14 +1,18 @@
 """Whether a snapshot or backup exists, by the last reading of its guest: yes, no, or unknown."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
+
+import msgspec
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.fleet.usage import guest_key
+from nanny_ops.protocol.pve.guest import Snapshot as ListedSnapshot
+from nanny_ops.protocol.snapshot import PREFIX, maker_of
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 
 #: Age from which a list says nothing about the present; lists are read once an hour.
@@ -63,7 +67,7 @@ class LastReadings:
         if line.state != "ok" or self.now - line.at > STALE:
             reason = line.reason or f"Its guest was last checked {age // 3600} hours ago."
             return Presence(None, line.at, age, reason)
-        exists = _listed(row, guest.body, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
+        exists = _listed(row, guest, line.at) if row.kind == "snapshot" else _newest(row, guest.body, line.at)
         return Presence(exists, line.at, age, _HIDDEN if exists is None and row.kind == "backup" else "")
 
     def _from_creating_order(self, row: Snapshot, guest: Any, line: Any) -> Presence | None:
@@ -88,11 +92,40 @@ class LastReadings:
 _HIDDEN = "Only the newest backup of a guest that nanny-ops did not make is reported."
 
 
-def _listed(row: Snapshot, body: Mapping[str, Any], at: datetime) -> bool | None:
-    listed = body.get("snapshots")
-    if listed is None:
+def listed_in(body: Mapping[str, Any]) -> list[ListedSnapshot]:
+    """Return the snapshots in the stored report of a guest."""
+    return msgspec.convert(body.get("snapshots") or [], list[ListedSnapshot], strict=False)
+
+
+def has_own_name(listed: ListedSnapshot, guest_name: str) -> bool:
+    """Return whether a listed snapshot has a name of nanny-ops; a VM's name may have that prefix too."""
+    return listed.name.startswith(PREFIX) and listed.name != guest_name
+
+
+def find_listed(row: Snapshot, listed: Sequence[ListedSnapshot], guest_name: str) -> ListedSnapshot | None:
+    """Return the entry for a stored snapshot in the list of its guest.
+
+    Agents before 0.6.0 list each snapshot of a VM under the name that the VM had then. Such an entry is recognised by
+    the order in its description, or by its time if somebody has changed the description.
+    """
+    if row.name == guest_name:  # stored from such an entry
         return None
-    if any(snapshot.get("name") == row.name for snapshot in listed):
+    for entry in listed:
+        if entry.name == row.name:
+            return entry
+    if not row.target.startswith("qemu:"):
+        return None
+    for entry in listed:
+        is_same_time = row.made_at is not None and entry.at == row.made_at.timestamp()
+        if not has_own_name(entry, guest_name) and (is_same_time or maker_of(entry.description) == row.operation_id):
+            return entry
+    return None
+
+
+def _listed(row: Snapshot, guest: Any, at: datetime) -> bool | None:
+    if guest.body.get("snapshots") is None:
+        return None
+    if find_listed(row, listed_in(guest.body), guest.name) is not None:
         return True
     created_at = row.made_at or row.created_at
     return False if at - created_at > LAG else None  # a list from before its creation proves nothing

@@ -52,6 +52,7 @@ HAPPENED = {
     "schedule.skipped": "window skipped",
     "schedule.failed": "schedule failed to start",
     "schedule.overrun": "orders run past the window",
+    "snapshot.found": "snapshots found again",
     "storage.full": "storage nearly full",
     "storage.relieved": "storage has room again",
     "agent.duplicate": "duplicate agent gets no orders",

@@ -11,7 +11,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import own_machine, snapshot
+from nanny_ops.control.fleet import own_machine, snapshot, snapshot_status
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.store import (
     patch_status_store,
@@ -48,6 +48,16 @@ class RollbackSpec:
     snapshot: str = ""
 
 
+@dataclass(frozen=True, kw_only=True)
+class AutomaticRollback(RollbackRequest):
+    """The rollback of a guest that a rollout has found broken, to the snapshot of its ended patch.
+
+    A stored list can be wrong, and nobody is there to check it. So only the node says whether the snapshot exists.
+    """
+
+    patch_id: str
+
+
 class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
     """Rolls one guest back."""
 
@@ -64,18 +74,12 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         target = order_target.find(tx, agent, request.vmid)
         if (guest := target.guest) is None:
             raise NotFound(f"The agent on {agent.hostname} has reported no guest {target.vmid}.")
-        if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", request.snapshot)) is None:
-            raise ValidationFailed(
-                f"snapshot: nanny-ops has made no snapshot {request.snapshot!r} of guest {guest.vmid}, and uses no "
-                f"other; 'nanny-ops snapshot list --guest {guest.vmid}' shows those that it has made.",
-                field="snapshot",
-            )
-        _require_usable(tx, snapshot.to_responses(tx, [row], now)[0])
-        _require_free(tx, guest, now)
+        made_before = _creating_patch(tx, guest, request, now)
+        _require_free(tx, guest, now, is_automatic=isinstance(request, AutomaticRollback))
         if selection_store.reporting(tx, [agent.team_id]).get((guest.scope, guest.node), agent.id) != agent.id:
             raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
         _require_allowed(tx, agent, guest.vmid, now)
-        spec = {"snapshot": row.name, "made_before": row.operation_id, "timeout_seconds": request.timeout_seconds}
+        spec = {"snapshot": request.snapshot, "made_before": made_before, "timeout_seconds": request.timeout_seconds}
         if request.start:
             spec["start"] = True
         return Draft(target=target.name, vmid=guest.vmid, spec=spec)
@@ -97,8 +101,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             )
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
-        if order.outcome in DONE and row is not None and row.state in snapshot_store.MANAGED_STATES:
-            snapshot.mark(tx, row, "rolled_back", now)
+        if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
+            snapshot.mark(tx, row, "rolled_back", now, reason="")
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask for an inventory, which would else show the guest as stopped for minutes."""
@@ -141,6 +145,20 @@ def _undoes_upgrade(tx: Tx, row: snapshot_store.Snapshot) -> bool:
     return patch_upgrade.undone_by_rollback(tx, row.team_id, row.scope, row.target, row.made_at or row.created_at)
 
 
+def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetime) -> str | None:
+    """Return the patch that made the snapshot of a request. Raises Conflict, ValidationFailed."""
+    if isinstance(request, AutomaticRollback):
+        return request.patch_id
+    if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", request.snapshot)) is None:
+        raise ValidationFailed(
+            f"snapshot: nanny-ops has made no snapshot {request.snapshot!r} of guest {guest.vmid}, and uses no "
+            f"other; 'nanny-ops snapshot list --guest {guest.vmid}' shows those that it has made.",
+            field="snapshot",
+        )
+    _require_usable(tx, snapshot.to_responses(tx, [row], now)[0])
+    return row.operation_id
+
+
 def _require_usable(tx: Tx, row: SnapshotRow) -> None:
     """Raise Conflict unless it is a snapshot that an ended order made, and that may still exist."""
     if row.kind != "snapshot":
@@ -155,7 +173,7 @@ def _require_usable(tx: Tx, row: SnapshotRow) -> None:
         raise Conflict(f"The patch {row.operation_id} has not ended; wait for it, or cancel it.")
 
 
-def _require_free(tx: Tx, guest: Guest, now: datetime) -> None:
+def _require_free(tx: Tx, guest: Guest, now: datetime, *, is_automatic: bool) -> None:
     """Raise Conflict for the control plane's own guest, and for one whose snapshots another order is about."""
     if any(own.id == guest.id for own in own_machine.guests(tx, guest.team_id, [guest.scope])):
         raise Conflict(f"The control plane runs in guest {guest.vmid}, and would lose this order with it. {BY_HAND}")
@@ -163,6 +181,8 @@ def _require_free(tx: Tx, guest: Guest, now: datetime) -> None:
     if (holder := lease_store.on_target(tx, guest.scope, target, now)) and (wait := repair_wait.of(holder)):
         raise Conflict(wait.describe(str(guest.vmid)))
     for other in prune_store.open_on(tx, guest.scope, target):
+        if is_automatic and other.kind == "prune":  # an earlier night's snapshot expires at this hour; they take turns
+            continue
         raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
 
 
@@ -203,9 +223,9 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
         warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE rolls no locked guest back.")
     if guest.body.get("ha_state") == "error":
         warnings.append("The HA state of the guest is 'error', in which HA would not start it again.")
-    listed = guest.body.get("snapshots") or []
-    made = next((item.get("at", 0) for item in listed if item["name"] == name), None)
-    newer = [item["name"] for item in listed if made and (item.get("at", 0) > made or item.get("parent") == name)]
+    listed = snapshot_status.listed_in(guest.body)
+    own = snapshot_status.find_listed(row, listed, guest.name) if row else None
+    newer = [item.name for item in listed if own and own.at and (item.at > own.at or item.parent == name)]
     if newer and (storages := [item.name for item in guest_disks.setups_in_use(tx, guest) if item.is_newest_only]):
         warnings.append(
             f"The storage {', '.join(storages)} can only be rolled back to its newest snapshot. "

@@ -83,7 +83,7 @@ class Site:
         self.write(lambda tx: inventory_store.mark_guests(tx, [f"guest-{vmid}"], body=body, reported_by=agent))
         line = Fact(agent, "guest.snapshots", "", TEAM, "c1", "ok", "api", "", "", at, at)
         self.write(lambda tx: fact_store.put(tx, [line]))
-        read = snapshot.Reading(vmid=vmid, kind="lxc", snapshots=listed, at=at)
+        read = snapshot.Reading(vmid=vmid, kind="lxc", name="web1", snapshots=list(listed.values()), at=at)
         place = Place(TEAM, "c1", "c1", "lab")
         self.write(lambda tx: snapshot.reconcile(tx, place, agent, [read], self.now))
 

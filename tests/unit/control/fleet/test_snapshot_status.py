@@ -20,7 +20,7 @@ ROW = Snapshot(
 
 def guest(**more: Any) -> Any:
     told = {"kind": "lxc", "vmid": 100, "node": "pve1", "reported_by": "a", "gone_at": None, "unknown_since": None}
-    return SimpleNamespace(**{**told, "body": {}, **more})
+    return SimpleNamespace(**{**told, "name": "web1", "body": {}, **more})
 
 
 def line(state: str = "ok", at: datetime | None = NOW, reason: str = "") -> Any:
