@@ -150,6 +150,7 @@ class Site:
             "PVE_TOKEN": f"{lab['admin_token_id']}={lab['admin_token_secret']}\n",
         }
         settings = {"STATE_DIR": str(self.home / "agent"), "PVE_URL": lab["url"], "PVE_CA_FILE": lab["ca_file"]}
+        settings["PMXCFS_ROOT"] = lab["pmxcfs_root"]
         settings["PROXMOX_INTERVAL"] = "30"
         for name, text in files.items():
             (self.home / name).touch(0o600)

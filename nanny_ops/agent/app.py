@@ -39,7 +39,7 @@ from nanny_ops.errors import IdentityRefused, NannyError, SettingsError, SpoolEr
 from nanny_ops.machine.interface.verbs import DescribeHost, HostFacts, LearnKeys, ProxmoxAccess
 from nanny_ops.machine.launch import job_store, pending_clone, pending_start
 from nanny_ops.machine.procedure import access
-from nanny_ops.machine.proxmox.pmxcfs import CA, is_local
+from nanny_ops.machine.proxmox.pmxcfs import CA, PMXCFS, is_local
 from nanny_ops.machine.system import allocator, readiness
 from nanny_ops.machine.trust import pinned_keys, policy
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
@@ -134,12 +134,15 @@ def proxmox_access(settings: Settings, facts: HostFacts) -> ProxmoxAccess | None
             log.warning("event=proxmox_unread reason=%r", UNREADABLE)
         return None
     own_ca = "" if settings.pve_fingerprint or not (facts.proxmox and is_local(url)) else settings.pmxcfs_root / CA
+    reads_files = facts.proxmox and not settings.pve_url
+    if settings.pmxcfs_root != PMXCFS and is_local(url):  # a local address alone may be a tunnel to another cluster
+        reads_files = True
     return ProxmoxAccess(
         url=url,
         token=settings.pve_token,
         ca_file=settings.pve_ca_file or str(own_ca),
         fingerprint=settings.pve_fingerprint,
-        pmxcfs_root=str(settings.pmxcfs_root) if facts.proxmox and not settings.pve_url else "",
+        pmxcfs_root=str(settings.pmxcfs_root) if reads_files else "",
     )
 
 

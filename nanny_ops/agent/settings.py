@@ -80,7 +80,12 @@ SETTINGS: tuple[Setting, ...] = (
     _row("pve_token_file", "path", "", "File that holds the API token of Proxmox VE."),
     _row("pve_fingerprint", "digest", "", "SHA-256 of the Proxmox VE certificate, in hex."),
     _row("pve_ca_file", "path", "", "File of PEM certificates that sign the Proxmox VE certificate."),
-    _row("pmxcfs_root", "path", "/etc/pve", "Where the cluster file system of Proxmox VE is mounted."),
+    _row(
+        "pmxcfs_root",
+        "path",
+        "/etc/pve",
+        "Where the cluster file system of Proxmox VE is mounted; with a local pve_url, only another path is read.",
+    ),
     _row("metrics_interval", "seconds", 30, "Seconds between two samples of the host's metrics.", (5, 86_400)),
     _row("proxmox_interval", "seconds", 300, "Seconds between two polls of Proxmox VE.", (30, 86_400)),
     _row("pull_interval", "seconds", 120, "Seconds between two requests for open orders.", (5, 3600)),

@@ -170,6 +170,10 @@ class Lab:
         """Return that token's secret."""
         return self.tokens[AGENT_TOKEN].secret
 
+    def pmxcfs_root(self, node: str) -> Path:
+        """Return the folder that stands for a node's ``/etc/pve``; an agent with it reads as an installed one does."""
+        return self.home / "pmxcfs" / node
+
     def guest(self, vmid: int) -> Container | SimulatedGuest:
         """Return the backend of a container; its ``rootfs`` is the directory of its files."""
         return self.power.backend(self.cluster.guests[vmid])
@@ -220,6 +224,7 @@ class Lab:
             "token_secret": self.token_secret,
             "ca_file": str(self.ca_file),
             "bin_dir": str(self.nodes[0].bin_dir),
+            "pmxcfs_root": str(self.pmxcfs_root(self.nodes[0].name)),
             "real": bool(self.real_vmids()),
             "admin_token_id": admin.token_id,
             "admin_token_secret": admin.secret,
@@ -250,6 +255,7 @@ class Lab:
         elsewhere.chmod(0o711)
         for node in self.cluster.nodes:
             (self.home / "nodes" / node / "lxc").mkdir(parents=True)
+            ConfTree(self.home).mount(node, self.pmxcfs_root(node))
         for guest in draw_guests(self.plan):
             self.cluster.create(guest)
             if guest.kind == "lxc" and not guest.real:

@@ -49,7 +49,7 @@ from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, repair_options
-from nanny_ops.machine.proxmox.quorum import PMXCFS
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.root import Root, RootApi
 from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.run import ProcessResult, daemonize, run_to_files, signal_session

@@ -77,6 +77,7 @@ class AgentProcess:
             "NANNYAPI_URL": self.url,
             "NANNY_AGENT_STATE_DIR": str(self.state_dir),
             "NANNY_AGENT_PVE_URL": self.node.url,
+            "NANNY_AGENT_PMXCFS_ROOT": str(self.lab.pmxcfs_root(self.node.name)),
             "NANNY_AGENT_PVE_TOKEN_FILE": str(secret),
             "NANNY_AGENT_PVE_CA_FILE": str(self.lab.ca_file),
             "NANNY_AGENT_POLICY_FILE": str(policy),

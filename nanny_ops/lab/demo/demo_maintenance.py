@@ -74,6 +74,7 @@ def _enrol(http: httpx.Client, node: SimulatedNode, home: Path) -> agent_setting
         "NANNY_AGENT_STATE_DIR": str(folder),
         "NANNY_AGENT_POLICY_FILE": str(folder / "policy.toml"),
         "NANNY_AGENT_PVE_URL": node.node.url,
+        "NANNY_AGENT_PMXCFS_ROOT": str(lab.pmxcfs_root(node.node.name)),
         "NANNY_AGENT_PVE_TOKEN": f"{lab.token_id}={lab.token_secret}",
         "NANNY_AGENT_PVE_CA_FILE": str(lab.ca_file),
         "NANNY_AGENT_PROXMOX_INTERVAL": "30",

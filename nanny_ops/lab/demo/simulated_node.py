@@ -57,7 +57,7 @@ class SimulatedNode:
             case verbs.ReadMetrics():
                 return verbs.MetricsReading(values=self._metrics())
             case verbs.ReadProxmox():  # ``perform`` keeps one reader for the process, which the nodes would share
-                self._reader = self._reader or Reader(Client(verb.access), "", host="")
+                self._reader = self._reader or Reader(Client(verb.access), verb.access.pmxcfs_root, host=self.node.name)
                 return self._reader.read(verb)
             case verbs.ReadPrivileges() | verbs.VerifySignature():
                 return perform(verb, jobs_dir=jobs_dir)

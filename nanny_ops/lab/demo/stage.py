@@ -199,6 +199,7 @@ def _agent_environ(stage: Stage, lab: Lab, node: LabNode, token_file: Path) -> d
         "NANNYAPI_URL": stage.url,
         "NANNY_AGENT_STATE_DIR": str(stage.home / f"agent-{node.name}"),
         "NANNY_AGENT_PVE_URL": node.url,
+        "NANNY_AGENT_PMXCFS_ROOT": str(lab.pmxcfs_root(node.name)),
         "NANNY_AGENT_PVE_TOKEN_FILE": str(token_file),
         "NANNY_AGENT_PVE_CA_FILE": str(lab.ca_file),
         "NANNY_AGENT_POLICY_FILE": str(stage.home / "policy.toml"),

@@ -78,6 +78,15 @@ class ConfTree:
         """Remove a guest's file."""
         self.path(guest).unlink(missing_ok=True)
 
+    def mount(self, node: str, folder: Path) -> None:
+        """Make a new folder that shows the files as ``/etc/pve`` of a node does."""
+        folder.mkdir(parents=True)
+        for name in ("nodes", ".members", "pve-root-ca.pem"):
+            (folder / name).symlink_to(self.directory.absolute() / name)
+        (folder / "local").symlink_to(f"nodes/{node}")
+        for name in CONF_DIRECTORY.values():
+            (folder / name).symlink_to(f"nodes/{node}/{name}")
+
     def write_members(self, name: str, nodes: Sequence[str], *, quorate: bool) -> None:
         """Write ``.members`` as the first node has it; outside a cluster it names the node alone."""
         members: dict[str, Any] = {"nodename": nodes[0], "version": 1}

@@ -12,7 +12,7 @@ from typing import Protocol
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.interface.verbs import ProxmoxAccess
-from nanny_ops.machine.proxmox.quorum import PMXCFS
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.machine.system import atomic_file
 

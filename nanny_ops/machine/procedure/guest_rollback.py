@@ -26,8 +26,9 @@ from nanny_ops.machine.procedure import failed_rollback, start_check
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import ha, power, quorum, snapshot, task, thin_pool
+from nanny_ops.machine.proxmox import ha, power, snapshot, task, thin_pool
 from nanny_ops.machine.proxmox.guest_location import status_anywhere
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
@@ -84,7 +85,7 @@ class GuestRollback:
     #: state ``error`` and the lock ``mounted``. Otherwise both are a person's business.
     revives: bool = False
     root: RootApi = ROOT
-    pmxcfs: Path = quorum.PMXCFS
+    pmxcfs: Path = PMXCFS
 
     @property
     def has_task(self) -> bool:

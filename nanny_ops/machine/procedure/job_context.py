@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.journal import Journal, with_fields_of
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
-from nanny_ops.machine.proxmox.quorum import PMXCFS
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.targets.script_run import ScriptRun

@@ -9,6 +9,7 @@ from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
 from nanny_ops.machine.proxmox import ha, power, quorum
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -118,7 +119,7 @@ def _host(context: JobContext) -> str:
     return "The cluster has quorum, or the host is in none."
 
 
-def check_quorum(api: Api, root: Path = quorum.PMXCFS) -> bool:
+def check_quorum(api: Api, root: Path = PMXCFS) -> bool:
     """Raise StepFailed if the cluster has no quorum; return False if the token has no permission to check that."""
     try:
         quorate = quorum.is_quorate(api, root)

@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.pve_guest import local_node
 from nanny_ops.machine.proxmox import ha, quorum
 from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.pve.protection import HA_AT_REST, HA_STANDSTILL
 
@@ -52,7 +53,7 @@ def check_node(root: Api, guest: Guest) -> None:
         )
 
 
-def check_quorum(api: Api, guest: Guest, pmxcfs: Path = quorum.PMXCFS) -> None:
+def check_quorum(api: Api, guest: Guest, pmxcfs: Path = PMXCFS) -> None:
     """Raise NoQuorum if the cluster has none. Raises ProxmoxError."""
     with suppress(ProxmoxForbidden):  # without quorum no task can set its lock, so none changes a disk
         if not quorum.is_quorate(api, pmxcfs):

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 from urllib.parse import unquote
 
 _SECTION = re.compile(r"\[(?P<name>[^\]]+)\]\s*")
+_SNAPSHOT_NAME = re.compile(r"[a-z][a-z0-9_-]+", re.IGNORECASE)
 #: Section with pending changes by kind of guest; a snapshot of a container may be named ``pending``.
 _PENDING = {"lxc": "pve:pending", "qemu": "pending"}
-_PAIR = re.compile(r"(?P<key>[a-z][a-z_]*\d*):[ \t]*(?P<value>.*?)\s*", re.IGNORECASE)
+_PAIR = re.compile(r"(?P<key>[a-z][a-z_]*\d*):[ \t]*(?P<value>\S.*?)\s*", re.IGNORECASE)
 
 
 @dataclass
@@ -26,26 +27,27 @@ def parse(text: str, kind: str = "lxc") -> GuestConf:
     """
     conf = GuestConf()
     section: dict[str, str] = conf.current
-    comments: dict[int, list[str]] = {}
-    owners = {id(section): section}
-    for line in text.splitlines():
+    for line in text.split("\n"):
         if named := _SECTION.fullmatch(line):
-            section = _open(conf, named["name"], kind)
-            owners[id(section)] = section
+            section = _open(conf, named["name"], kind, section)
         elif line.startswith("#"):
-            comments.setdefault(id(section), []).append(unquote(line[1:]))
+            section["description"] = section.get("description", "") + unquote(line[1:]) + "\n"
         elif pair := _PAIR.fullmatch(line):
             key, value = pair["key"], pair["value"]
-            section[key] = unquote(value) if key == "description" else value
-    for owner, lines in comments.items():
-        owners[owner].setdefault("description", "".join(line + "\n" for line in lines))
+            section[key] = section.get(key, "") + unquote(value) if key == "description" else value
+    if kind == "qemu":  # only the parser for VMs strips descriptions
+        for section in (conf.current, *conf.snapshots.values()):
+            if "description" in section:
+                section["description"] = section["description"].rstrip()
     return conf
 
 
-def _open(conf: GuestConf, name: str, kind: str) -> dict[str, str]:
-    """Return the dictionary for a section; names with a colon are internal to Proxmox VE, not snapshots."""
+def _open(conf: GuestConf, name: str, kind: str, previous: dict[str, str]) -> dict[str, str]:
+    """Return the dictionary for the lines below a heading; names with a colon are internal to Proxmox VE."""
     if name.lower() == _PENDING[kind]:
         return conf.pending
-    if ":" in name:
+    if _SNAPSHOT_NAME.fullmatch(name):
+        return conf.snapshots.setdefault(name, {})
+    if kind == "qemu" or ":" in name:
         return {}
-    return conf.snapshots.setdefault(name, {})
+    return previous  # the parser for containers skips only the invalid heading

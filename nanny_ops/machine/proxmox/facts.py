@@ -110,8 +110,8 @@ def lxc_body(resource: Entry, config: Entry | None) -> dict[str, Any]:
         "cpu_cores": _number(config.get("cores"), body["cpu_cores"]),
         "memory_mb": _number(config.get("memory"), body["memory_mb"]),
         "swap_mb": _number(config.get("swap"), None),
-        "unprivileged": bool(_number(config.get("unprivileged"), 0)),
-        "protection": bool(_number(config.get("protection"), 0)),
+        "unprivileged": _is_set(config.get("unprivileged")),
+        "protection": _is_set(config.get("protection")),
         "has_entrypoint": bool(config.get("entrypoint")) and not _INIT.fullmatch(str(config["entrypoint"])),
     }
 
@@ -167,9 +167,14 @@ def _configured(config: Entry) -> dict[str, Any]:
     """Return the fields that containers and VMs have in common."""
     return {
         "tags": tags(str(config.get("tags") or "")),
-        "onboot": bool(_number(config.get("onboot"), 0)),
+        "onboot": _is_set(config.get("onboot")),
         "description": str(config.get("description") or "")[:_DESCRIPTION],
     }
+
+
+def _is_set(value: Any) -> bool:
+    """Parse a boolean; the API has 1, and a file that was edited by hand may have a word."""
+    return str(value).lower() in ("1", "on", "yes", "true")
 
 
 def _number(value: Any, otherwise: int | None) -> int | None:

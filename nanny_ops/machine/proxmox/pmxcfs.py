@@ -14,6 +14,8 @@ from urllib.parse import urlsplit
 from nanny_ops.errors import ProxmoxError, ProxmoxGone
 from nanny_ops.machine.proxmox.conf import GuestConf, parse
 
+#: Where a node mounts the file system.
+PMXCFS = Path("/etc/pve")
 _FOLDER = {"lxc": "lxc", "qemu": "qemu-server"}
 #: Maximum size of a file in bytes, which is also the limit of pmxcfs.
 CAP = 1024 * 1024

@@ -11,10 +11,11 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
 
-#: Mount point of the cluster file system, and its file about the members.
-PMXCFS, MEMBERS = Path("/etc/pve"), ".members"
+#: The file of the cluster file system about the members.
+MEMBERS = ".members"
 #: Maximum size of that file in bytes; for 32 nodes it has 3 KiB.
 CAP = 1024 * 1024
 

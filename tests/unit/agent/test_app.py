@@ -175,6 +175,11 @@ def test_proxmox_is_read_where_there_is_a_token_and_an_address(tmp_path: Path) -
     named = proxmox_access(settings(tmp_path, **token, pve_url="https://localhost:8006"), NODE)
     assert named is not None
     assert named.ca_file == str(tmp_path / "pve-root-ca.pem")
+    assert (local.pmxcfs_root, named.pmxcfs_root, far.pmxcfs_root) == (str(tmp_path), str(tmp_path), "")
+    del token["pmxcfs_root"]
+    tunnel = proxmox_access(settings(tmp_path, **token, pve_url="https://localhost:9006"), NODE)
+    assert tunnel is not None
+    assert tunnel.pmxcfs_root == ""
 
 
 def test_re_registration_with_the_same_id_resumes_a_revoked_daemon(

@@ -179,7 +179,8 @@ def rows(guest: Guest, digest: str, *, running: bool) -> list[dict[str, Any]]:
 
 def _row(guest: Guest, name: str, conf: Conf) -> dict[str, Any]:
     row = {"name": name, "description": conf.get("description", ""), "snaptime": conf.get("snaptime", 0)}
-    row |= {"vmstate": int("vmstate" in conf)} if guest.kind == "qemu" else {}
+    if guest.kind == "qemu":
+        row |= {"vmstate": int("vmstate" in conf), "description": str(row["description"]).rstrip()}
     return row | {key: conf[key] for key in ("parent", "snapstate") if key in conf}
 
 
