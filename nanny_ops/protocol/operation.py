@@ -73,6 +73,11 @@ class Outcome(StrEnum):
         "A lock, another job, a reboot or missing quorum prevented it; nothing changed.",
         "Order again later.",
     )
+    EARLIER_FAILURE = (
+        "earlier_failure",
+        "It was left out after an earlier patch had failed; nothing changed.",
+        "Repair the guest whose patch has failed, and then patch that guest by hand.",
+    )
     QUARANTINED = (
         "quarantined",
         "An earlier transaction was interrupted, or dependencies are unmet.",

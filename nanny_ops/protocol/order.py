@@ -95,6 +95,8 @@ class Order:
     finished_at: str | None = None
     #: Why it has not started; empty where it has.
     waiting_for: str = ""
+    #: What spoke against a patch when it was placed or began, but has not stopped it, such as a blackout.
+    warnings: list[str] = field(default_factory=list)
     #: Since when its agent has not renewed the lease.
     silent_since: str | None = None
     #: Until when its target is reserved for it.

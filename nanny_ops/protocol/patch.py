@@ -237,6 +237,8 @@ class PatchOperation(PatchOptions):
     finished_at: str | None
     #: A sentence that says what a waiting order waits for, else empty.
     waiting_for: str = ""
+    #: What spoke against a patch when it was placed or began, but has not stopped it, such as a blackout.
+    warnings: list[str] = field(default_factory=list)
     #: Time of the last report of the agent that runs it, if it stopped reporting; else null.
     silent_since: str | None = None
     #: Latest time until which its target is locked for other orders; null if it is not locked.

@@ -38,6 +38,8 @@ FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
 MAX_RECHECK_MINUTES = 8 * 60
+#: The usual patterns of the tags that make targets members of one service.
+SERVICE_TAGS = ("service-*",)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,7 +78,7 @@ class RolloutTerms:
     all: bool = False
     rings: Annotated[list[Ring], MaxLen(MAX_RINGS)] = field(default_factory=list)
     #: Shell patterns; targets that share a matching tag, or an HA group, are members of one service.
-    service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: ["service-*"])
+    service_tags: Annotated[list[Word], MaxLen(64)] = field(default_factory=lambda: list(SERVICE_TAGS))
     #: Number of different users who must approve the plan, and hours until the request expires.
     approvers: Annotated[int, Ge(0), Le(2)] = 0
     approval_hours: Annotated[int, Ge(1), Le(720)] = 72

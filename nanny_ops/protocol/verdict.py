@@ -66,6 +66,7 @@ _OUTCOME_WORDS = {
     Outcome.ROLLBACK_FAILED: "not healthy after a rollback",
     Outcome.UNHEALTHY: "not healthy",
     Outcome.REFUSED: "refused",
+    Outcome.EARLIER_FAILURE: "left out",
     Outcome.REHEARSAL_FAILED: "stopped by a rehearsal",
     Outcome.NOT_REHEARSED: "not rehearsed",
     Outcome.PARTIAL: "partly done",

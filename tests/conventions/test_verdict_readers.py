@@ -12,7 +12,7 @@ READERS = (
     "control/console/*",
     "control/*/templates/*",
     "control/investigations/trigger.py",
-    "control/rollouts/availability.py",
+    "control/gate/availability.py",
     "control/patching/pages/*",
     "control/patching/snapshot_update.py",
     "control/reports/arrears.py",

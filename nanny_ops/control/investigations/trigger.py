@@ -14,13 +14,13 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store.patch_status_store import MAX_KEYS_PER_QUERY
+from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.investigations import kind as investigation_kind
 from nanny_ops.control.investigations import store as investigation_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.feature import INVESTIGATION
@@ -79,7 +79,7 @@ def scheduled(tx: Tx, settings: Settings, now: datetime) -> Iterator[Trigger]:
     tagged = Select(kinds=["host", "lxc", "qemu"], tags=[settings.investigation_schedule_tag])
     period = int(now.timestamp() // interval.total_seconds())
     for team_id in team_store.every(tx):
-        if not (scopes := availability_store.scopes_with_tag(tx, team_id, settings.investigation_schedule_tag)):
+        if not (scopes := gate_store.scopes_with_tag(tx, team_id, settings.investigation_schedule_tag)):
             continue
         done = investigation_store.targets_since(tx, team_id, SCHEDULE, now - interval)
         among = scopes if len(scopes) <= MAX_KEYS_PER_QUERY else None

@@ -12,9 +12,9 @@ from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.rollouts.store import availability_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading, DrainResult, DrainSpec, spec_problem
 from nanny_ops.protocol.order import Order
@@ -47,7 +47,7 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask the cluster for an inventory after guests may have moved; else it would lag for minutes."""
         if order.started_at and order.spec.action != "check" and (agent := agent_store.find(tx, order.agent_id)):
-            members = availability_store.hosts(tx, order.team_id, agent.cluster_pk or agent.id)
+            members = gate_store.hosts(tx, order.team_id, agent.cluster_pk or agent.id)
             query_service.ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 
 

@@ -7,11 +7,12 @@ from collections.abc import Iterator, Sequence
 
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.rules import Answer, Obstacle
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts.availability import Availability, Obstacle
 from nanny_ops.protocol.drain import Gate, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 
@@ -21,13 +22,13 @@ OR_IGNORE = "move one to another node, or use --ignore-services"
 def evaluate_gate(run: MaintenanceRun, node: MaintenanceNode) -> Gate:
     """Return the gate for the changes that follow a node's current step. Raises NotFound."""
     found = list(_obstacles(run, node))
-    failed = any(item.kind == "permanent" for item in found)
+    failed = any(item.answer is Answer.LEAVE_OUT for item in found)
     return gate("members", [*dict.fromkeys(item.reason for item in found)], "failed" if failed else "waiting")
 
 
 def busy_reason(run: MaintenanceRun, node: MaintenanceNode) -> str:
     """Return which service another order is working on; this condition is temporary. Raises NotFound."""
-    return next((item.reason for item in _obstacles(run, node) if item.kind == "busy"), "")
+    return next((item.reason for item in _obstacles(run, node) if item.answer is Answer.WAIT), "")
 
 
 def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]:
@@ -53,15 +54,17 @@ def _obstacles(run: MaintenanceRun, node: MaintenanceNode) -> Iterator[Obstacle]
         managed = find([guest for guest in by_manager if guest.method == "ha"])
         for cause, groups in (("The reboot would stop", rebooted), ("The HA manager would restart", managed)):
             if both := fleet.find_service_pair(groups):
-                yield Obstacle("permanent", f"{cause} both {both}; {OR_IGNORE}.")
+                yield Obstacle(Answer.LEAVE_OUT, f"{cause} both {both}; {OR_IGNORE}.")
         down = [*rebooted, *find(leaving)]
-    yield from filter(None, (fleet.service_obstacle(machine, first_started) for machine in down))
+    for machine in down:
+        if objection := next(fleet.service_objections(machine, first_started), None):
+            yield Obstacle(objection.answer("rollout"), objection.reason)
 
 
 def _read_fleet(run: MaintenanceRun) -> Availability:
     """Count only what other maintenance runs take down; by whole clusters, two of them would wait for each other."""
     team_id = run.order.team_id
-    fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, placed=False, maintenances=False)
+    fleet = Availability(run.tx, team_id, run.request.service_tags, run.now, counting="begun", maintenances=False)
     for other in maintenance_store.open_of_team(run.tx, team_id):
         if other.id == run.order.id or not (progress := maintenance_store.progress_of(other)).scope:
             continue

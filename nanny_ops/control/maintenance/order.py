@@ -47,7 +47,7 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     parent = run.order
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
-    child = order_service.draft(run.tx, owner, kind, agent_of(run, node), request, run.now)
+    child = order_service.draft_step(run.tx, owner, kind, agent_of(run, node), request, run.now)
     guard: dict[str, bool] = {}
     if step == "reboot":  # the node counts the votes once more
         guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss, "after_patch": True}

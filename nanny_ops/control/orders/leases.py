@@ -83,7 +83,10 @@ def acknowledge(
     kind = find(order.kind)
     if (left := kind.divert(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
-    if wait := _held_back(tx, order, now) or _busy(tx, order, now) or _full(tx, order, bounds, now):
+    order, reason = kind.on_start_request(tx, order, now)
+    if order.status in ENDED:
+        return Reply(answer=_answer(order), ended=order)
+    if wait := _held_back(tx, order, reason, now) or _busy(tx, order, now) or _full(tx, order, bounds, now):
         return wait
     order, refused = kind.on_lease(tx, order, now, amends=ack.amends)
     if refused:
@@ -188,14 +191,25 @@ def _begin(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> AckAnswer:
     return _answer(moved, leased=bool(claim))
 
 
-def _held_back(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:
-    """Return a reply that an order must wait for its parent or for a user; it is not queued meanwhile."""
+def _held_back(tx: Tx, order: StoredOrder, of_kind: str, now: datetime) -> Reply | None:
+    """Return a reply that an order must wait for a user, its kind or its parent.
+
+    It is not queued meanwhile, so it takes no place from the orders that it waits for.
+    """
     refusal = "" if lifecycle.is_own(order) else duplicate_service.refusal(tx, order.team_id, order.agent_id, now)
-    reason = refusal or find(order.kind).wait_reason(tx, order, now) or parent.wait_reason(tx, order, now)
+    reason = refusal or of_kind or parent.wait_reason(tx, order, now) or _predecessor(tx, order, now)
     if not reason:
         return None
     lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)
     return Reply(wait=TargetBusy(reason, retry_after=RETRY_AFTER), bound="duplicate" if refusal else "parent")
+
+
+def _predecessor(tx: Tx, order: StoredOrder, now: datetime) -> str:
+    """Return why an order stays behind an earlier one of its author that is held back, as a reboot behind a patch."""
+    if order.parent_id is not None or order.kind not in EXCLUSIVE:
+        return ""
+    first = lease_store.held_back_before(tx, order, now)
+    return f"{first} comes first on {order.target}." if first else ""
 
 
 def _busy(tx: Tx, order: StoredOrder, now: datetime) -> Reply | None:

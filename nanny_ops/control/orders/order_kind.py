@@ -123,6 +123,11 @@ class OrderKind(Generic[Request, Result, Response]):
         spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESS_FIELDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
 
+    def with_warnings(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
+        """Return the draft of an order that has no parent with the warnings for whoever places it."""
+        del tx, now
+        return order
+
     def to_record(self, order: StoredOrder) -> object:
         """Return an order as its agent gets it."""
         return OrderRecord(
@@ -190,6 +195,8 @@ class OrderKind(Generic[Request, Result, Response]):
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Return the outcome of an overdue order, and a reason that names the step that did not happen in time."""
         del tx, now
+        if order.asked_at is not None and (cause := waiting_for(order)):
+            return Outcome.EXPIRED, f"It was still waiting at its deadline. {cause}"
         return Outcome.EXPIRED, {
             Status.PENDING: "The agent did not fetch it in time.",
             Status.DELIVERED: "The agent did not start it in time.",
@@ -200,10 +207,10 @@ class OrderKind(Generic[Request, Result, Response]):
         del tx, order, now
         return None
 
-    def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
-        """Return why an order must wait when its agent asks to begin; empty if it need not."""
-        del tx, order, now
-        return ""
+    def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
+        """Return an order whose agent asks to begin, which this may end, and why it must wait, if so."""
+        del tx, now
+        return order, ""
 
     def protected_on(self, order: StoredOrder) -> set[str] | None:
         """Return where an order's backup is written; None if it makes neither a snapshot nor a backup of a guest."""
@@ -253,7 +260,7 @@ MODULES = {
     "generation": "documents.generation",
     "investigation": "investigations.kind",
     "maintenance": "maintenance.kind",
-    "patch": "patching.kind",
+    "patch": "gate.kind",
     "playbook": "playbooks.kind",
     "prune": "patching.prune",
     "readiness": "release_upgrades.readiness_check",
@@ -308,6 +315,7 @@ def to_order(order: StoredOrder) -> Order:
         started_at=stamp_optional(order.started_at),
         finished_at=stamp_optional(order.finished_at),
         waiting_for=waiting_for(order),
+        warnings=order.spec.warnings,
         silent_since=stamp_optional(order.silent_at) if order.status == Status.RUNNING else None,
         holds_until=stamp_optional(order.held_until),
         verdict=convert(order.verdict, TargetVerdict) if order.verdict else None,

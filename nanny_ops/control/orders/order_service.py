@@ -62,7 +62,12 @@ def place_step(tx: Tx, child: StoredOrder, place: str, now: datetime) -> StoredO
 
 
 def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
-    """Return the order for a request, not yet stored. Raises as :func:`place` does."""
+    """Return the order for a request with its warnings, not yet stored. Raises as :func:`place` does."""
+    return order_kind.find(kind).with_warnings(tx, draft_step(tx, person, kind, agent, request, now), now)
+
+
+def draft_step(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
+    """Do the same for a parent order, whose plan has the warnings."""
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
     if refusal := duplicate_service.refusal(tx, agent.team_id, agent.id, now):

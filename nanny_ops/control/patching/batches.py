@@ -22,7 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats, cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.patching.forecast import Forecast, Work, warning_lines
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.patching.store.batch_store import Batch
@@ -32,7 +32,7 @@ from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
-from nanny_ops.protocol.text.clock import EPOCH, TICK, stamp, stamp_optional
+from nanny_ops.protocol.text.clock import TICK, stamp, stamp_optional
 
 #: Maximum orders per batch: they are written in one transaction, which blocks other writes.
 MAX_TARGETS = 1000
@@ -111,6 +111,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
         request={
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
             "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
+            + _warnings_of(orders)
             + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings()
             + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request_as(PatchSpec).last]
             + ([cve.nobody(request.order)] if request.order.cves and not orders else []),
@@ -186,11 +187,7 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
     orders = batch_store.orders(tx, batch.id)
     counted = [(item.status, item.outcome, 1) for item in orders]
     waiting = sorted(
-        {
-            item.reason
-            for item in orders
-            if Status(item.status) in OPEN and (item.asked_at or EPOCH) > EPOCH and item.reason
-        }
+        {item.reason for item in orders if Status(item.status) in OPEN and item.asked_at is not None and item.reason}
     )
     return replace(
         to_response(batch, counted),
@@ -269,6 +266,15 @@ def _orders(
             at = draft.created_at + len(placed) * TICK
             placed.append((target, replace(draft, batch_id=batch_id, request=named, created_at=at)))
     return placed, refused
+
+
+def _warnings_of(orders: Sequence[tuple[Candidate, StoredOrder]]) -> list[str]:
+    """Return each warning of the gate once, after the names of its targets."""
+    names: dict[str, list[str]] = {}
+    for target, order in orders:
+        for text in order.spec.warnings:
+            names.setdefault(text, []).append(target.name)
+    return warning_lines(names)
 
 
 def _own_guest_last(

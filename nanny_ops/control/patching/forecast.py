@@ -120,10 +120,7 @@ class Forecast:
             outlook = self.of(machine)
             for text in filter(None, (outlook.gap, *outlook.warnings)):
                 names[text].append(machine.name)
-        lines = [f"{join_names(targets)}: {text}" for text, targets in names.items()]
-        if len(lines) > MAX_WARNINGS:
-            return [*lines[:MAX_WARNINGS], f"{counted(len(lines) - MAX_WARNINGS, 'more warning')}."]
-        return lines
+        return warning_lines(names)
 
     def _without_left_alone(self) -> Sequence[Candidate]:
         """Return the targets without the guests that get no order by design, which is no reason for a warning."""
@@ -335,6 +332,14 @@ class Forecast:
         if scope not in self._storages:
             self._storages[scope] = backup_storage.by_node(self._tx, scope)
         return self._storages[scope]
+
+
+def warning_lines(names: dict[str, list[str]]) -> list[str]:
+    """Return a line for each warning, after the ``names`` of its targets; of many, only the first ones."""
+    lines = [f"{join_names(targets)}: {text}" for text, targets in names.items()]
+    if len(lines) > MAX_WARNINGS:
+        return [*lines[:MAX_WARNINGS], f"{counted(len(lines) - MAX_WARNINGS, 'more warning')}."]
+    return lines
 
 
 def _names_guests(rules: PolicyReport | None) -> bool:

@@ -43,7 +43,6 @@ from nanny_ops.control.patching import (
     status_update,
     updater,
 )
-from nanny_ops.control.patching import exclusion as guest_exclusion
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps, withholding
@@ -81,7 +80,7 @@ FETCHED_WITHIN = timedelta(minutes=3)
 
 
 class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
-    """Patches of hosts and guests. Their results come with outputs; see ``result.py``."""
+    """Patches of hosts and guests. ``gate/kind.py`` adds whether one may begin, and ``result.py`` takes results."""
 
     name = "patch"
     noun = "patch order"
@@ -107,7 +106,6 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
             _refuse_left_alone(tx, person, agent, target)
-        guest_exclusion.refuse(target.guest, request, now)
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
@@ -199,16 +197,16 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Withdraw the order if its guest has been excluded, or pass it on if that has moved since the last sweep."""
+        """Pass the order on if its guest has moved since the last sweep."""
         if not order.vmid:
             return None
-        return guest_exclusion.withdraw(tx, order, now) or relocation.leave(tx, order, now)
+        return relocation.leave(tx, order, now)
 
-    def wait_reason(self, tx: Tx, order: StoredOrder, now: datetime) -> str:
+    def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
         if order.request_as(PatchSpec).last and batch_store.has_work_before(tx, order, now - FETCHED_WITHIN):
-            return "The control plane runs in this guest, so the rest of its batch comes first."
-        return ""
+            return order, "The control plane runs in this guest, so the rest of its batch comes first."
+        return order, ""
 
     def protected_on(self, order: StoredOrder) -> set[str] | None:
         """Return the storage for a new backup, if the order names one."""
@@ -325,6 +323,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         started_at=stamp_optional(order.started_at),
         finished_at=stamp_optional(order.finished_at),
         waiting_for=waiting_for(order),
+        warnings=order.spec.warnings,
         silent_since=stamp_optional(order.silent_at) if order.status == Status.RUNNING else None,
         holds_until=stamp_optional(order.held_until),
         duration=result.duration,

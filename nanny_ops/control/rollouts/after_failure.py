@@ -5,6 +5,9 @@ from dataclasses import replace
 from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.gate import patch_gate
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, options, script_support
 from nanny_ops.control.patching.failure import failure_history, held_suspects, repair_check, withholding
@@ -13,12 +16,12 @@ from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import backup_check
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import RESTART_ALSO
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import Hold, VersionLimit
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -45,6 +48,18 @@ def _is_stale(run: Run, target: Target) -> bool:
     return ((status and status.looked_at) or EPOCH) < held_back_of(run).since
 
 
+def ask_gate(run: Run, machine: Candidate) -> None:
+    """Raise Conflict, with the ``outcome`` in its details, if the gate leaves a target out after an earlier failure."""
+    if run.request.policy.mode != "apply" or not held_back_of(run).histories:
+        return
+    team_id = run.progress.team_id
+    fleet = Availability(run.tx, team_id, patch_gate.service_tags(run.tx, team_id, run.request), run.now)
+    # A ring that accepts failures was told to go on after them.
+    ordered_at = None if run.ring.accept else run.order.created_at
+    if reason := PatchGate.for_rollout(fleet, run.request).refusal(machine, ordered_at):
+        raise Conflict(reason, outcome=Outcome.EARLIER_FAILURE)
+
+
 def check_before(
     run: Run, target: Target, machine: Candidate, child: StoredOrder, check: StoredOrder | None
 ) -> StoredOrder | None:
@@ -54,21 +69,15 @@ def check_before(
     """
     held_back = held_back_of(run)
     own = held_back.of(target.place)
-    if own.is_hopeless:
-        raise Conflict(repair_check.left_out(own))
-    if own.damage:
+    if own.damage and not own.is_hopeless:
         probes = repair_check.probes(run.tx, own.damage, run.request.policy, machine)
         if probes is not None and check is None:
             spec = replace(child.request_as(PatchSpec), probes=probes, dry_run_probes=bool(probes))
             return as_check(child.with_request(spec))
-        if probes is None or check is None or not repair_check.is_shown(run.tx, own.damage, check):
-            raise Conflict(repair_check.left_out(own))
-        failure_history.repaired(run.tx, target.place)
-        run.held_back = None
-    if any(item.damage for item in held_back.histories.values()):
-        fleet = Availability(run.tx, target.team_id, run.request.service_tags, run.now)
-        if reason := fleet.partner_to_repair(machine, held_back.histories):
-            raise Conflict(reason)
+        if probes is not None and check is not None and repair_check.is_shown(run.tx, own.damage, check):
+            failure_history.repaired(run.tx, target.place)
+            run.held_back = None
+    ask_gate(run, machine)
     if check is None and (_is_stale(run, target) or own.search.held or _holds(run, target, child)):
         return as_check(child)
     return None

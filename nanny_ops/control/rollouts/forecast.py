@@ -10,15 +10,17 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, own_machine
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.gate import patch_gate
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
-from nanny_ops.control.patching.failure import held_suspects, held_versions, repair_check, withholding
+from nanny_ops.control.patching.failure import held_suspects, held_versions, withholding
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts import image_limit, updater_limit
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
@@ -45,7 +47,8 @@ class Planner:
     def __init__(self, tx: Tx, team_id: str, terms: RolloutTerms, now: datetime) -> None:
         """Read the team-wide data."""
         self._tx, self._team_id, self._terms, self._now = tx, team_id, terms, now
-        self.fleet = Availability(tx, team_id, terms.service_tags, now)
+        self.fleet = Availability(tx, team_id, patch_gate.service_tags(tx, team_id, terms), now)
+        self._gate = PatchGate.for_rollout(self.fleet, terms)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = hold_store.active(tx, team_id, now)
         self._held_back = held_versions.HeldBack(tx, team_id, terms.policy.include_held)
@@ -80,7 +83,10 @@ class Planner:
         patching = patching if has_history else self._estimates.patch(place) + policy.bake_seconds
         rebooting = 0 if self._terms.reboot == "never" else self._estimates.reboot(place)
         outlook = self._forecast.of(machine)
-        obstacle = self._warning(machine, reboots=reboot != "no") if policy.mode == "apply" else ""
+        warnings = list(outlook.warnings)
+        if policy.mode == "apply":
+            warnings += self._gate.warnings(machine, self._start, reboots=reboot != "no")
+            warnings.append(self._warning(machine, reboots=reboot != "no"))
         images = self._images(machine, known) if policy.update_images and policy.mode == "apply" else []
         planned = PlannedTarget(
             target=machine.target,
@@ -93,9 +99,7 @@ class Planner:
             protection=outlook.protection,
             hashed_gap=outlook.own_gap,
             protection_gap=self._gap(machine, outlook),
-            warning=" ".join(
-                filter(None, [*outlook.warnings, obstacle, self._unlimited(machine), self._own.get(place)])
-            ),
+            warning=" ".join(filter(None, [*warnings, self._unlimited(machine), self._own.get(place)])),
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
             held_back=held,
@@ -141,14 +145,12 @@ class Planner:
 
     def _doubt(self, machine: Candidate, known: patch_status_store.Upkeep) -> str:
         """Return why a target may fail for a reason that is known already."""
-        own, continues = self._held_back.of(machine.place), self._terms.continues
-        if continues and own.is_hopeless:
-            return repair_check.left_out(own)
-        if own.damage:
-            left = " It is left out unless a check shows it healthy." if continues else ""
-            return f"It needs attention since its patch of {own.broken_at:%Y-%m-%d}.{left}"
-        if continues and (partner := self.fleet.partner_to_repair(machine, self._held_back.histories)):
-            return partner
+        own = self._held_back.of(machine.place)
+        if refusal := self._gate.refusal(machine):
+            may_be_repaired = own.damage and not own.is_hopeless
+            return f"{refusal} It is left out{' unless a check shows it healthy' if may_be_repaired else ''}."
+        if doubt := self._gate.doubt(machine):
+            return doubt
         if own.search.blamed or own.search.pool:
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
         if own.released:
@@ -293,13 +295,11 @@ class Planner:
         return "The policy asks for no snapshot or backup." if machine.guest else "A host has no snapshot or backup."
 
     def _warning(self, machine: Candidate, *, reboots: bool) -> str:
-        found = (reboots and self.fleet.reboot_obstacle(machine)) or self.fleet.service_obstacle(machine)
-        if found and found.kind != "busy":
-            return found.reason
         in_scope = (other for other in self.fleet.scope(self._scope).machines.values() if other.node == machine.node)
         if (
             reboots
             and machine.guest is None
+            and not any(self.fleet.reboot_objections(machine))
             and any(other.guest and not self.fleet.down_reason(other) for other in in_scope)
         ):
             return "A reboot stops its guests; 'nanny-ops node patch' migrates them first."

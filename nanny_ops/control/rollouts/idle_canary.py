@@ -7,6 +7,7 @@ from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSummary
@@ -14,7 +15,6 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts import transition
 from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.canary import PRODUCTION
 from nanny_ops.control.rollouts.ring import OWN_RING
 from nanny_ops.control.rollouts.state import Run

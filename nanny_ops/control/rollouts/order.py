@@ -41,7 +41,7 @@ def draft(
         reason = "After a patch" if request.by_hand else f"Rollout {request.name}".strip()
         timeout = request.reboot_timeout_seconds
         reboot = RebootRequest(agent_id=agent.id, vmid=vmid, reason=reason, timeout_seconds=timeout)
-        draft = order_service.draft(tx, person, "reboot", agent, reboot, now)
+        draft = order_service.draft_step(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
         spec["after_patch"] = True
     else:
@@ -51,7 +51,7 @@ def draft(
             patch = replace(patch, ignore_exclusion=True)
         if patch.cves and (step == "probe" or cve.is_closed(tx, patch, machine.place, now)):
             patch = replace(patch, cves=[], mode="dry-run", protect="none")  # closed since the plan
-        draft = order_service.draft(tx, person, "patch", agent, patch, now)
+        draft = order_service.draft_step(tx, person, "patch", agent, patch, now)
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
         draft.request.pop("held_back", None)
@@ -68,7 +68,7 @@ def draft_rollback(
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
     vmid = target_key.parse(machine.target).in_request
     request = RollbackRequest(agent_id=agent.id, vmid=vmid, snapshot=snapshot, start=start)
-    child = order_service.draft(tx, person, "rollback", agent, request, now)
+    child = order_service.draft_step(tx, person, "rollback", agent, request, now)
     return child.with_request(replace(child.spec, name=machine.name, node=machine.node))
 
 

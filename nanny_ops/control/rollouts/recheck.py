@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
@@ -20,7 +21,6 @@ from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import retry, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target

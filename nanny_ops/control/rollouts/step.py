@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from nanny_ops.control.agents.store import agent_store
-from nanny_ops.control.fleet.store.patch_status_store import host_key
+from nanny_ops.control.gate import patch_gate
+from nanny_ops.control.gate.availability import Availability, Counting
+from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle, watched
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -27,7 +28,6 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -78,18 +78,20 @@ def admit(run: Run, child: StoredOrder) -> str:
         return "Its rollout has not evaluated a failure yet."
     if child.kind == "rollback":  # its guest is down already
         return ""
-    if child.spec.mode == "dry-run" or (agent := agent_store.find(run.tx, child.agent_id)) is None:
+    if child.spec.mode == "dry-run":
         return ""
-    fleet = Availability(run.tx, child.team_id, run.request.service_tags, run.now, placed=False)
-    machine = fleet.find((agent.cluster_pk or agent.id, child.target if child.vmid else host_key(agent.id)))
-    if machine is None or machine.agent is None or machine.agent.id != agent.id:
+    patch_gate.lock(run.tx, child.team_id)
+    fleet = _fleet(run, "begun")
+    machine = fleet.target_of(child)
+    if machine is None or machine.agent is None or machine.agent.id != child.agent_id:
         return "The guest has left this node."
-    obstacle = fleet.obstacle(machine, child.kind)
+    obstacle = PatchGate.for_rollout(fleet, run.request).obstacle(machine, child.kind)
     return obstacle.reason if obstacle else ""
 
 
-def _fleet(run: Run) -> Availability:
-    return Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+def _fleet(run: Run, counting: Counting = "placed") -> Availability:
+    patterns = patch_gate.service_tags(run.tx, run.progress.team_id, run.request)
+    return Availability(run.tx, run.progress.team_id, patterns, run.now, counting=counting)
 
 
 def _advance_ring(run: Run) -> datetime | None:

@@ -7,8 +7,12 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.agents.agent_service import is_silent
-from nanny_ops.control.fleet import fresh_reading, left_alone
+from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.gate import exclusion as guest_exclusion
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.gate.rules import Answer, Obstacle
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -25,7 +29,6 @@ from nanny_ops.control.rollouts import (
     version_limit,
 )
 from nanny_ops.control.rollouts import order as rollout_order
-from nanny_ops.control.rollouts.availability import Availability, Obstacle
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -164,18 +167,16 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
             if target.step == "patch" and error.details.get("kept_by"):  # it has become known since the plan
                 transition.end(run, target, "skipped", None, error.message)
             else:
-                transition.give_up(run, target, Outcome.REFUSED, error.message)
+                transition.give_up(run, target, error.details.get("outcome", Outcome.REFUSED), error.message)
         else:
             fleet.reserve(target.place, target.step)
 
 
 def _exclusion(run: Run, target: Target, machine: Candidate) -> str:
     """Return why a guest that was excluded since the plan gets no patch; what follows a patch is still done."""
-    policy = run.request.policy
-    if target.step != "patch" or policy.mode != "apply" or policy.ignore_exclusion:
+    if target.step != "patch":
         return ""
-    found = left_alone.exclusion_of(machine.guest, run.now)
-    return f"It {found.describe()}." if found else ""
+    return guest_exclusion.reason_against(machine.guest, run.request.policy, run.now)
 
 
 def _leave_alone(run: Run, target: Target, reason: str) -> None:
@@ -207,11 +208,11 @@ def _is_back(run: Run, fleet: Availability, target: Target, machine: Candidate) 
     if down == "stopped" and run.request.policy.start_stopped and not target.orders.reboot:
         transition.end(run, target, "succeeded", target.outcome, "")  # it ran only for its patch
     elif down:
-        _wait(run, target, Obstacle("fault", f"It is {down} after its patch."))
+        _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, f"It is {down} after its patch."))
     elif heard_at is not None and heard_at < verification.ended_at(run, target.orders.reboot):
-        _wait(run, target, Obstacle("fault", "The node has not reported its guests since the reboot."))
+        _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, "The node has not reported its guests since the reboot."))
     elif booted == "unknown":
-        _wait(run, target, Obstacle("fault", problem))
+        _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, problem))
     elif booted == "failed":
         transition.fail(run, target, Outcome.PARTIAL, problem)
     else:
@@ -241,12 +242,12 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
     if target.orders.failed_check:  # if its agent is away, the order expires, and that event brings the report
         return None
     changes = run.request.policy.mode == "apply" and target.step != "probe"
-    if changes and (found := fleet.obstacle(machine, target.step)):
+    if changes and (found := PatchGate.for_rollout(fleet, run.request).obstacle(machine, target.step)):
         return found
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
-        return Obstacle("fault", f"No agent is online on {machine.node}.")
+        return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
     reason = version_limit.wait_reason(run, target) or clone_search.wait_reason(run, target, machine)
-    return Obstacle("busy", reason) if reason else None
+    return Obstacle(Answer.WAIT, reason) if reason else None
 
 
 def _wait_or_skip(run: Run, target: Target, machine: Candidate) -> None:
@@ -267,9 +268,9 @@ def _wait_or_skip(run: Run, target: Target, machine: Candidate) -> None:
 def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:
     """Let a target wait for an obstacle; only one that ends by itself may last longer than ``wait_seconds``."""
     since = _waits_since(run, target)
-    if obstacle.kind == "busy":
+    if obstacle.answer is Answer.WAIT:
         transition.wait(run, target, obstacle.reason)
-    elif obstacle.kind == "permanent" or since <= run.now - timedelta(seconds=run.request.wait_seconds):
+    elif obstacle.answer is Answer.LEAVE_OUT or since <= run.now - timedelta(seconds=run.request.wait_seconds):
         transition.give_up(run, target, Outcome.BLOCKED, obstacle.reason)
     else:
         transition.wait(run, target, obstacle.reason, since)

@@ -42,6 +42,8 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
     Raises Conflict for a target that is left out after an earlier failure.
     """
     continues = run.request.continues
+    if not continues:  # otherwise a check of the repair comes first
+        after_failure.ask_gate(run, machine)
     if continues and (check := after_failure.check_before(run, target, machine, child, _check(run, target))):
         return check, True
     if not continues and not was_checked(run, target) and after_failure.may_be_outdated(run, target, child):

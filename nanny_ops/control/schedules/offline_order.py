@@ -11,13 +11,14 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.rollouts import order as rollout_order
-from nanny_ops.control.rollouts.availability import Availability
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import terms as schedule_terms
 from nanny_ops.control.schedules.store import offline_schedule_store
@@ -37,9 +38,9 @@ class Draft(NamedTuple):
 
 
 def drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str = "") -> list[Draft]:
-    """Return an order for each target that needs no coordination: it is in no service and no unfinished rollout.
+    """Return an order for each target that may begin without the gate, and is in no unfinished rollout.
 
-    The control plane's own guest needs it too.
+    The control plane's own guest is left to the rollout too.
     """
     with tx.together():  # nothing is written, but scripts and policies are read only once
         return list(_drafts(tx, schedule, now, agent_id))
@@ -57,14 +58,10 @@ def _drafts(tx: Tx, schedule: Schedule, now: datetime, agent_id: str) -> Iterato
     rows = rollout_store.target_page(tx, progress.operation_id, MAX_TARGETS, 0)[0] if progress else []
     taken = {row.place for row in rows if row.state in {"pending", "running"}}
     taken |= own_machine.places(tx, schedule.team_id, targets)
-    fleet = Availability(tx, schedule.team_id, request.service_tags, now)
+    gate = PatchGate.for_rollout(Availability(tx, schedule.team_id, request.service_tags, now), request)
     estimates = estimate.load(tx, schedule.team_id, request.policy.mode, now)
     for target in targets:
-        if target.place in taken or fleet.services(target):
-            continue
-        # Packages of a node restart corosync: agents that all begin at the window's start would cost quorum.
-        cluster = fleet.scope(target.place[0]).cluster
-        if target.guest is None and request.policy.mode == "apply" and cluster is not None and cluster.size > 1:
+        if target.place in taken or not gate.may_begin_unasked(target, installs=request.policy.mode == "apply"):
             continue
         try:
             order = rollout_order.draft(tx, request, target, "patch", schedule.updated_by, now)

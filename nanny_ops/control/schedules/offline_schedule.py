@@ -12,12 +12,12 @@ import msgspec
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.order_kind import record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import exclusion as guest_exclusion
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import offline_order, work

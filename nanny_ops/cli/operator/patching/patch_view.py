@@ -171,6 +171,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "limited to": "security updates" if operation.security_only else None,
         "status": operation.status,
         "waits": operation.waiting_for or None,
+        **({"warnings": " ".join(operation.warnings)} if operation.warnings else {}),
         "no contact": _silence(operation),
         "outcome": operation.outcome,
         "verdict": "\n".join([verdict.level, *judged]) if verdict and judged else None,

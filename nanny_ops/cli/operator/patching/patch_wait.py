@@ -26,7 +26,7 @@ _OUTCOMES = {
     DONE: "ok nothing_to_do",
     NOT_STARTED: "blocked expired unprotected target_stopped target_unknown no_proxmox no_guest_agent not_rehearsed",
     REFUSED: "refused unsupported script_unknown checksum_mismatch interpreter_missing signature_missing "
-    "signature_invalid signature_unchecked",
+    "signature_invalid signature_unchecked earlier_failure",
     CANCELLED: "cancelled",
     PARTIAL: "partial",
     ROLLED_BACK: "rolled_back rehearsal_failed",

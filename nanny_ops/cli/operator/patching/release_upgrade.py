@@ -152,6 +152,7 @@ def run(
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
         placed = client.place_release_upgrade({"vmid": "", **found.address, **terms}, key=str(uuid.uuid4()))
+        warn(*placed.warnings)
         _follow(client, placed, GOOD, no_wait=no_wait, as_json=as_json)
 
 

@@ -8,6 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN, Status
+from nanny_ops.protocol.text.clock import EPOCH
 
 NOT_STARTED = OPEN - {Status.RUNNING}
 #: Waiting orders that are notified at once when their target is free.
@@ -32,6 +33,15 @@ WAITS = (
 _ON_TARGET = WITH_AGENT.where(same_target(bindparam("scope"), bindparam("target")))
 _HOLDER = _ON_TARGET.where(HOLDS).limit(1)
 _WAITERS = _ON_TARGET.where(WAITS).order_by(operations.c.created_at, operations.c.id).limit(WAITING)
+_HELD_BACK = (
+    select(operations.c.id)
+    .where(operations.c.asked_at == EPOCH, operations.c.status.in_(NOT_STARTED), operations.c.parent_id.is_(None))
+    .where(operations.c.agent_id == bindparam("agent"), operations.c.target == bindparam("target"))
+    .where(operations.c.created_by == bindparam("author"), operations.c.created_at < bindparam("before"))
+    .where(operations.c.expires_at > bindparam("now"))
+    .order_by(operations.c.created_at)
+    .limit(1)
+)
 _EXPIRED = (
     select(operations)
     .where(operations.c.status == Status.RUNNING, operations.c.lease_until <= bindparam("now"))
@@ -61,6 +71,12 @@ def waiting(tx: Tx, scope: str, target: str, now: datetime, queued_since: dateti
     """Return the orders that have asked for a target since an instant and wait for it, the oldest first."""
     rows = tx.connection.execute(_WAITERS, {"scope": scope, "target": target, "now": now, "since": queued_since})
     return [StoredOrder(**row._mapping) for row in rows]
+
+
+def held_back_before(tx: Tx, order: StoredOrder, now: datetime) -> str | None:
+    """Return the ID of an earlier order with the same author and target that waits outside the queue."""
+    same = {"agent": order.agent_id, "target": order.target, "author": order.created_by}
+    return tx.connection.execute(_HELD_BACK, {**same, "before": order.created_at, "now": now}).scalar()
 
 
 def list_expired(tx: Tx, now: datetime, limit: int) -> list[StoredOrder]:

@@ -65,6 +65,8 @@ class CommonSpec:
     attempt: int = 0
     #: Whether it checks or rolls back a guest that may be broken, so that its parent lets it begin at any time.
     is_urgent: bool = False
+    #: What spoke against it when it was placed or began, but has not stopped it.
+    warnings: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)

@@ -9,9 +9,9 @@ from fastapi import Body
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
-from nanny_ops.control.patching import exclusion as guest_exclusion
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion

@@ -7,7 +7,6 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -16,15 +15,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
-from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import PASSED
-
-
-def left_out(history: FailureHistory) -> str:
-    """Return why a target is not patched."""
-    if history.is_hopeless:
-        return f"It is left out, since its last {counted(history.in_a_row, 'patch was', 'patches were')} rolled back."
-    return f"It is left out, since it has needed attention since {history.broken_at:%Y-%m-%d}."
 
 
 def probes(tx: Tx, damage: Damage, policy: PatchTerms, machine: Candidate) -> list[Probe] | None:

@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import inventory_merge, left_alone, proxmox
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
-from nanny_ops.control.patching import exclusion as guest_exclusion
+from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.pve.proxmox import LxcReport
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet

@@ -8,12 +8,14 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.patching import patch_view
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.gate.rules import Answer, Obstacle
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders import leases
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import kind as patch_kind
-from nanny_ops.control.rollouts.availability import Availability, Obstacle
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REPAIR_WAIT
 from nanny_ops.protocol.release_upgrade import REPAIRS
 from nanny_ops.protocol.text.clock import EPOCH
@@ -141,9 +143,9 @@ def test_a_rollout_leaves_the_guest_out_instead_of_waiting_for_it(
 ) -> None:
     def obstacle(tx: Any) -> Obstacle | None:
         found = Availability(tx, TEAM, [], now)
-        return found.obstacle(found.find(("c1", "lxc:100")), "patch")
+        return PatchGate(found, "rollout").obstacle(found.find(("c1", "lxc:100")), "patch")
 
-    assert change(fleet, obstacle) == Obstacle("permanent", "The release upgrade of web1 waits for a repair.")
+    assert change(fleet, obstacle) == Obstacle(Answer.LEAVE_OUT, "The release upgrade of web1 waits for a repair.")
 
 
 def test_an_older_snapshot_is_not_taken_for_that_of_the_upgrade(fleet: TestClient, now: datetime) -> None:

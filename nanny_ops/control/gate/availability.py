@@ -5,7 +5,7 @@ count as down. Unknown counts as down. A guest that serves DNS goes down alone, 
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from fnmatch import translate
@@ -13,18 +13,19 @@ from functools import cached_property
 from typing import Literal
 
 from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_status
 from nanny_ops.control.fleet.name_server import NameServers
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import DownGuest, cached_summaries, down_guests
-from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.gate import store as gate_store
+from nanny_ops.control.gate.rules import Objection, Rule
+from nanny_ops.control.gate.store import UnsettledTarget
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.rollouts.store import availability_store
-from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import EPOCH
@@ -40,21 +41,16 @@ REPORTED_WITHIN = timedelta(seconds=90)
 HA = "ha:"
 #: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.
 FEW_SERVICES = 10
-
-
-@dataclass(frozen=True)
-class Obstacle:
-    """Why a step cannot start: ``busy`` ends by itself, a ``fault`` may end, a ``permanent`` one does not."""
-
-    kind: Literal["busy", "fault", "permanent"]
-    reason: str
+#: Which targets of rollouts count as down. ``begun``: those whose order runs. ``unchecked``: also those that await
+#: their health check. ``placed``: also those whose order has yet to begin.
+Counting = Literal["begun", "unchecked", "placed"]
 
 
 @dataclass
 class Scope:
     """A cluster or a standalone host: its machines by target, HA groups by VMID, and last inventories by agent."""
 
-    cluster: availability_store.ClusterState | None
+    cluster: gate_store.ClusterState | None
     machines: dict[str, Candidate] = field(default_factory=dict)
     groups: dict[str, list[str]] = field(default_factory=dict)
     heard_at: dict[str, datetime | None] = field(default_factory=dict)
@@ -70,15 +66,15 @@ class Availability:
         patterns: Sequence[str],
         now: datetime,
         *,
-        placed: bool = True,
+        counting: Counting = "placed",
         maintenances: bool = True,
     ) -> None:
-        """Initialize with the patterns of service tags.
-
-        Without ``placed``, orders that have not begun do not count; without ``maintenances``, clusters in one do not.
-        """
+        """Initialize with the patterns of service tags; without ``maintenances``, no cluster counts as in one."""
+        self.tx = tx
+        self.team_id = team_id
+        self._now = now
+        self._counting = counting
         self._maintenances = maintenances
-        self._tx, self._team_id, self._now, self._placed = tx, team_id, now, placed
         self._patterns = [re.compile(translate(pattern.lower())) for pattern in patterns]
         self._scopes: dict[str, Scope] = {}
         self._members: dict[Place, list[Candidate]] = {}
@@ -89,12 +85,19 @@ class Availability:
     def scope(self, key: str) -> Scope:
         """Return a cluster or a standalone host."""
         if key not in self._scopes:
-            self._scopes[key] = _read_scope(self._tx, self._team_id, key)
+            self._scopes[key] = _read_scope(self.tx, self.team_id, key)
         return self._scopes[key]
 
     def find(self, place: Place) -> Candidate | None:
         """Return a target where it is now; None if it is gone or has left the team."""
         return self.scope(place[0]).machines.get(place[1])
+
+    def target_of(self, order: StoredOrder) -> Candidate | None:
+        """Return the target of an order where it is now; None if it is not known."""
+        agent = self.tx.found(("agent", order.agent_id), lambda: agent_store.find(self.tx, order.agent_id))
+        if agent is None:
+            return None
+        return self.find((agent.cluster_pk or agent.id, order.target if order.vmid else host_key(agent.id)))
 
     def services(self, machine: Candidate) -> list[str]:
         """Return the services of which a target is a member."""
@@ -104,18 +107,14 @@ class Availability:
             self._services[machine.place] = sorted(tags.union(HA + group for group in groups))
         return self._services[machine.place]
 
-    def partner_to_repair(self, machine: Candidate, histories: Mapping[Place, FailureHistory]) -> str:
-        """Return why a target is not patched while another member of its service needs repair; empty if none does."""
-        services = {name for name in self.services(machine) if not name.startswith(HA)}
-        if not services:
-            return ""
-        for place, history in histories.items():
-            if history.damage is None or place == machine.place:
+    def partners(self, machine: Candidate, *, in_ha_groups: bool = False) -> Iterator[tuple[str, Candidate]]:
+        """Yield each service of a target, or else each HA group, with each of its other members."""
+        for service in self.services(machine):
+            if service.startswith(HA) != in_ha_groups:
                 continue
-            other = self.find(place)
-            if other is not None and (shared := services.intersection(self.services(other))):
-                return f"It is left out, since {other.name}, another member of {min(shared)}, needs attention."
-        return ""
+            for other in self._members_of(machine.place[0], service):
+                if other.place != machine.place:
+                    yield service, other
 
     def reserve(self, place: Place, step: str) -> None:
         """Count a target as down, since an order was placed for it."""
@@ -144,33 +143,40 @@ class Availability:
 
     def is_off(self, machine: Candidate) -> bool:
         """Return whether a guest is stopped, and nothing is at work that may start it again."""
-        return self.down_reason(machine) == "stopped" and not self._is_busy(machine) and not self.interruption(machine)
+        if self.down_reason(machine) != "stopped" or machine.place[0] in self._in_maintenance:
+            return False
+        return not self._is_busy(machine) and not self.interruption(machine)
 
-    def obstacle(self, machine: Candidate, step: str) -> Obstacle | None:
-        """Return why a target may not be patched or rebooted now."""
-        if machine.place[0] in self._in_maintenance:
-            return Obstacle("busy", "A node of its cluster is in maintenance.")
+    def objections(self, machine: Candidate, step: str) -> Iterator[Objection]:
+        """Yield all that speaks against a patch or a reboot of a target now."""
+        yield from self.maintenance_objections(machine)
         affected = self._affected(machine, step)
-        # Packages of a node restart corosync, so even patches go through a cluster one node at a time.
-        for other in (*affected, *(() if machine.guest else self._hosts(machine))):
-            if self._awaits_repair(other):
-                return Obstacle("permanent", f"The release upgrade of {other.name} waits for a repair.")
-            if self._is_busy(other):
-                return Obstacle("busy", f"{other.name} is being patched or rebooted.")
+        yield from self._busy_objections(machine, affected)
         if reason := self.interruption(machine):
-            return Obstacle("fault", reason)
-        if step == "reboot" and (found := self.reboot_obstacle(machine)):
-            return found
-        found = next(filter(None, map(self.service_obstacle, affected)), None)
-        return found or self._dns_obstacle(machine, affected)
+            yield Objection(Rule.INTERRUPTED, reason)
+        if step == "reboot":
+            yield from self.reboot_objections(machine)
+        for other in affected:
+            yield from self.service_objections(other)
+        if reason := self._dns_reason(machine, affected):
+            yield Objection(Rule.NAME_SERVER, reason)
 
-    def reboot_obstacle(self, machine: Candidate) -> Obstacle | None:
-        """Return why a host cannot be rebooted without the loss of a service or of quorum; None for a guest."""
+    def maintenance_objections(self, machine: Candidate, cluster: str = "its cluster") -> Iterator[Objection]:
+        """Yield the node maintenance in the cluster of a target, if there is one."""
+        state = self._in_maintenance.get(machine.place[0])
+        if state in {"halted", "paused"}:
+            yield Objection(Rule.MAINTENANCE_STOPPED, f"A node of {cluster} is in a maintenance that is {state}.")
+        elif state is not None:
+            yield Objection(Rule.MAINTENANCE, f"A node of {cluster} is in maintenance.")
+
+    def reboot_objections(self, machine: Candidate) -> Iterator[Objection]:
+        """Yield why a host cannot be rebooted without the loss of a service or of quorum; nothing for a guest."""
         if machine.guest is not None:
-            return None
+            return
         if both := self.find_service_pair(self._affected(machine, "reboot")):
-            return Obstacle("permanent", f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
-        return self._quorum_obstacle(machine)
+            yield Objection(Rule.UNSAFE_REBOOT, f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
+        elif found := self._quorum_objection(machine):
+            yield found
 
     def find_service_pair(self, machines: Sequence[Candidate]) -> str:
         """Name two of these that are members of one service, as "a and b of service-web"; empty if none are."""
@@ -181,49 +187,72 @@ class Availability:
                     return f"{other.name} and {member.name} of {service}"
         return ""
 
-    def service_obstacle(self, machine: Candidate, excused: Sequence[Place] = ()) -> Obstacle | None:
-        """Return which other member of a running target's services is down, apart from the ``excused`` ones."""
-        for service in () if self.down_reason(machine) == "stopped" else self.services(machine):
-            for other in self._members_of(machine.place[0], service):
-                if other.place == machine.place or other.place in excused:
-                    continue
-                if self._is_busy(other) and not self._awaits_repair(other):
-                    return Obstacle("busy", f"Another member of {service} is being patched or rebooted.")
-                if service.startswith(HA):
-                    continue
-                is_broken = other.place in self._broken or self._awaits_repair(other)
-                if state := self.down_reason(other) or ("broken" if is_broken else ""):
-                    return Obstacle("fault", f"{other.name}, another member of {service}, is {state}.")
-        return None
+    def service_objections(self, machine: Candidate, excused: Sequence[Place] = ()) -> Iterator[Objection]:
+        """Yield the members of a running target's HA groups that are busy, and then the objections of its partners."""
+        if self.down_reason(machine) == "stopped":
+            return
+        for group, other in self.partners(machine, in_ha_groups=True):
+            if other.place not in excused and self._is_busy(other) and not self._awaits_repair(other):
+                yield Objection(Rule.HA_GROUP_BUSY, f"Another member of {group} is being patched or rebooted.")
+        yield from self.partner_objections(machine, excused)
 
-    def _dns_obstacle(self, machine: Candidate, affected: Sequence[Candidate]) -> Obstacle | None:
+    def partner_objections(self, machine: Candidate, excused: Sequence[Place] = ()) -> Iterator[Objection]:
+        """Yield the other members of a running target's services that are busy or down, but for the ``excused``."""
+        if self.down_reason(machine) == "stopped":
+            return
+        for service, other in self.partners(machine):
+            if other.place in excused:
+                continue
+            if other.place[0] != machine.place[0]:
+                yield from self.maintenance_objections(other, f"the cluster of {other.name} ({service})")
+            if self._is_busy(other) and not self._awaits_repair(other):
+                yield Objection(Rule.PARTNER_BUSY, f"Another member of {service} is being patched or rebooted.")
+            elif state := self.down_reason(other):
+                yield Objection(Rule.PARTNER_DOWN, f"{other.name}, another member of {service}, is {state}.")
+            elif other.place in self._broken or self._awaits_repair(other):
+                yield Objection(Rule.PARTNER_DOWN, f"{other.name}, another member of {service}, is broken.")
+
+    def _busy_objections(self, machine: Candidate, affected: Sequence[Candidate]) -> Iterator[Objection]:
+        for other in affected:
+            if self._awaits_repair(other):
+                yield Objection(Rule.UPGRADE_AWAITS_REPAIR, f"The release upgrade of {other.name} waits for a repair.")
+            elif other.place in self._busy:
+                yield Objection(Rule.TARGET_BUSY, f"{other.name} is being patched or rebooted.")
+            elif self._is_busy(other):
+                yield Objection(Rule.NODE_BUSY, f"Its node {other.node} is being rebooted.")
+        # Packages of a node restart corosync, so even patches go through a cluster one node at a time.
+        for host in () if machine.guest else self._hosts(machine):
+            if host.place != machine.place and self._is_busy(host):
+                yield Objection(Rule.NODE_BUSY, f"{host.name} is being patched or rebooted.")
+
+    def _dns_reason(self, machine: Candidate, affected: Sequence[Candidate]) -> str:
         """Return why a step must wait so that a name server is down alone; ``affected`` is what the step takes down.
 
         Only steps that are under way are waited for, and those wait for no other, so nothing can deadlock. The name
-        server gets its turn at the latest when the rest of its ring has ended.
+        server gets its turn at the latest when the rest of its ring or batch has ended.
         """
         own = {machine.place, *(one.place for one in affected)}
         # An upgrade that waits for a repair may do so for hours, and holds up only the members of its services.
-        others = {place: step for place, step in self._busy.items() if step != availability_store.REPAIR}
+        others = {place: step for place, step in self._busy.items() if step != gate_store.REPAIR}
         busy = [other for place in others if place not in own and (other := self.find(place))]
         if not busy:
-            return None
+            return ""
         for other in busy:
             for down in self._affected(other, others[other.place]):
                 if self.serves_dns(down):
-                    return Obstacle("busy", f"{down.name} serves DNS, and is being patched or rebooted.")
+                    return f"{down.name} serves DNS, and is being patched or rebooted."
         for down in affected:
             if self.serves_dns(down):
-                return Obstacle("busy", f"{down.name} serves DNS, and goes down only while no other target is patched.")
-        return None
+                return f"{down.name} serves DNS, and goes down only while no other target is patched."
+        return ""
 
-    def _quorum_obstacle(self, host: Candidate) -> Obstacle | None:
+    def _quorum_objection(self, host: Candidate) -> Objection | None:
         cluster = self.scope(host.place[0]).cluster
         if cluster is None or cluster.size <= 1:
             return None
-        votes = availability_store.votes(self._tx, host.place[0])
+        votes = gate_store.votes(self.tx, host.place[0])
         if host.node not in votes or len(votes) < cluster.size:
-            return Obstacle("fault", "Not all nodes of its cluster are known, so a reboot might cost quorum.")
+            return Objection(Rule.QUORUM, "Not all nodes of its cluster are known, so a reboot might cost quorum.")
         total = sum(own for own, _ in votes.values())
         needed, since = total // 2 + 1, self._now - REPORTED_WITHIN
         away = {host.node} | {
@@ -233,11 +262,11 @@ class Availability:
         }
         left = sum(own for node, (own, online) in votes.items() if online and node not in away)
         if not cluster.quorate:
-            return Obstacle("fault", "Its cluster has no quorum.")
+            return Objection(Rule.QUORUM, "Its cluster has no quorum.")
         if left >= needed:
             return None
         reason = f"A reboot would leave {left} of {counted(total, 'vote')}, and quorum needs {needed}."
-        return Obstacle("permanent" if total - votes[host.node][0] < needed else "fault", reason)
+        return Objection(Rule.UNSAFE_REBOOT if total - votes[host.node][0] < needed else Rule.QUORUM, reason)
 
     def _hosts(self, machine: Candidate) -> list[Candidate]:
         return [other for other in self.scope(machine.place[0]).machines.values() if other.guest is None]
@@ -249,13 +278,11 @@ class Availability:
         return [other for other in in_scope if self.down_reason(other) != "stopped" or other.place in self._busy]
 
     def _awaits_repair(self, machine: Candidate) -> bool:
-        return self._busy.get(machine.place) == availability_store.REPAIR
+        return self._busy.get(machine.place) == gate_store.REPAIR
 
     def _is_busy(self, machine: Candidate) -> bool:
         host = (machine.place[0], host_key(machine.agent.id) if machine.agent else "")
-        if machine.place in self._busy or self._busy.get(host) in {"reboot", "probe"}:
-            return True
-        return machine.place[0] in self._in_maintenance
+        return machine.place in self._busy or self._busy.get(host) in {"reboot", "probe"}
 
     def _members_of(self, scope: str, service: str) -> list[Candidate]:
         """Return the members of a service: an HA group ends at its cluster, a tag does not."""
@@ -274,13 +301,13 @@ class Availability:
         return self._by_service[scope]
 
     def _scopes_with(self, tag: str) -> list[str]:
-        if len(self._members) < FEW_SERVICES and cached_summaries(self._tx, self._team_id) is None:
-            return availability_store.scopes_with_tag(self._tx, self._team_id, tag)
+        if len(self._members) < FEW_SERVICES and cached_summaries(self.tx, self.team_id) is None:
+            return gate_store.scopes_with_tag(self.tx, self.team_id, tag)
         return sorted(self._scopes_by_tag.get(tag, ()))
 
     @cached_property
     def _scopes_by_tag(self) -> dict[str, set[str]]:
-        guests, hosts = availability_store.tags_in_use(self._tx, self._team_id)
+        guests, hosts = gate_store.tags_in_use(self.tx, self.team_id)
         found: dict[str, set[str]] = {}
         for scope, tags in hosts + [(key, validators.tags(text)) for key, text in guests]:
             for tag in tags:
@@ -289,18 +316,20 @@ class Availability:
 
     @cached_property
     def _down_guests(self) -> dict[Place, DownGuest]:
-        return down_guests(self._tx, self._team_id)
+        return down_guests(self.tx, self.team_id)
 
     @cached_property
-    def _busy_in_rollouts(self) -> list[Target]:
-        return availability_store.busy_in_rollouts(self._tx, self._team_id)
+    def _busy_in_rollouts(self) -> list[UnsettledTarget]:
+        return gate_store.busy_in_rollouts(self.tx, self.team_id)
 
     @cached_property
     def _busy(self) -> dict[Place, str]:
-        placed = {
-            target.place: target.step for target in self._busy_in_rollouts if self._placed and target.state != "failed"
-        }
-        return {**placed, **availability_store.targets_in_change(self._tx, self._team_id, self._now)}
+        placed = {}
+        for target in self._busy_in_rollouts:
+            is_counted = self._counting == "placed" or (self._counting == "unchecked" and target.step == "probe")
+            if is_counted and target.state != "failed":
+                placed[target.place] = target.step
+        return {**placed, **gate_store.targets_in_change(self.tx, self.team_id, self._now)}
 
     @cached_property
     def _broken(self) -> set[Place]:
@@ -308,19 +337,19 @@ class Availability:
         return {target.place for target in failed if _may_not_serve(target)}
 
     @cached_property
-    def _in_maintenance(self) -> set[str]:
-        return maintenance_store.busy_scopes(self._tx, self._team_id) if self._maintenances else set()
+    def _in_maintenance(self) -> dict[str, str]:
+        return gate_store.maintenance_states(self.tx, self.team_id) if self._maintenances else {}
 
 
 def _read_scope(tx: Tx, team_id: str, key: str) -> Scope:
-    scope, hosts = Scope(availability_store.cluster(tx, key)), availability_store.hosts(tx, team_id, key)
+    scope, hosts = Scope(gate_store.cluster(tx, key)), gate_store.hosts(tx, team_id, key)
     on_node = {node: agent for agent, node, _ in hosts if node}
     # An agent without an inventory reports guest by guest, and only those of its own node.
     others = {agent.id: agent for agent, node, _ in hosts if not node}
     for agent, node, heard_at in hosts:
         host = Candidate("host", "host", agent.hostname, node or agent.hostname.partition(".")[0], (), agent, None)
         scope.machines[host.place[1]], scope.heard_at[agent.id] = host, heard_at
-    for guest in availability_store.guests_of(tx, team_id, key):
+    for guest in gate_store.guests_of(tx, team_id, key):
         target, runner = f"{guest.kind}:{guest.vmid}", on_node.get(guest.node) or others.get(guest.reported_by)
         scope.machines[target] = Candidate(guest.kind, target, guest.name, guest.node, (), runner, None, guest)
     for entry in (scope.cluster and scope.cluster.ha) or ():
@@ -329,7 +358,7 @@ def _read_scope(tx: Tx, team_id: str, key: str) -> Scope:
     return scope
 
 
-def _may_not_serve(target: Target) -> bool:
+def _may_not_serve(target: UnsettledTarget) -> bool:
     """Return whether a verdict leaves a target down; a node that has started an older kernel still serves and votes."""
     reasons = patch_verdict.read(target.verdict).reasons if target.verdict else []
     return any(reason.entry.level in DOWN and reason.code != "wrong_kernel" for reason in reasons)

@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, stored_exclusion
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.fleet.stored_exclusion import StoredExclusion
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
@@ -58,17 +59,26 @@ def include(tx: Tx, person: Person, guest_id: str, now: datetime) -> Guest:
     return replace(guest, exclusion=None)
 
 
-def refuse(guest: Guest | None, terms: PatchTerms, now: datetime) -> None:
-    """Raise Conflict, with ``kept_by`` in its details, if a patch would install updates on an excluded guest."""
-    if guest is None or terms.mode != "apply" or terms.ignore_exclusion:
-        return
-    if found := left_alone.exclusion_of(guest, now):
+def applies_to(terms: PatchTerms | PatchSpec) -> bool:
+    """Return whether an exclusion stops a patch with these terms."""
+    return terms.mode == "apply" and not terms.ignore_exclusion
+
+
+def reason_against(guest: Guest | GuestSummary | None, terms: PatchTerms | PatchSpec, now: datetime) -> str:
+    """Return why its exclusion keeps a patch from a guest; empty if it does not."""
+    found = left_alone.exclusion_of(guest, now) if applies_to(terms) else None
+    return f"It {found.describe()}." if found else ""
+
+
+def refuse(guest: Guest | None, now: datetime) -> None:
+    """Raise Conflict, with ``kept_by`` in its details, if a guest is excluded."""
+    if guest is not None and (found := left_alone.exclusion_of(guest, now)):
         raise Conflict(f"{guest.name} {found.describe()}. {found.how_to_end(guest.vmid)}", kept_by="admin")
 
 
 def withdraw(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
     """Cancel a patch that is about to begin if its guest has been excluded since it was placed; else return None."""
-    agent = agent_store.find(tx, order.agent_id)
+    agent = agent_store.find(tx, order.agent_id) if order.vmid else None
     if agent is None or order.vmid is None:
         return None
     guest = proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid)
@@ -84,10 +94,9 @@ def open_patches(tx: Tx, guest: Guest) -> list[StoredOrder]:
 
 
 def _withdraw_from(tx: Tx, order: StoredOrder, guest: Guest, now: datetime) -> StoredOrder | None:
-    found = left_alone.exclusion_of(guest, now)
-    if found is None or order.spec.mode != "apply" or order.request_as(PatchSpec).ignore_exclusion:
+    reason = reason_against(guest, order.request_as(PatchSpec), now)
+    if not reason:
         return None
-    reason = f"It {found.describe()}."
     return lifecycle.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)
 
 

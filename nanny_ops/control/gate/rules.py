@@ -1,0 +1,117 @@
+"""What can speak against a patch or its reboot, and what follows from that for each way of starting one.
+
+The code that finds an objection only names its rule. :data:`TABLE` alone says whether the patch then waits, is left
+out, or goes on with a warning. An exclusion has no row, since it stops every way: see ``exclusion.py``.
+"""
+
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import Literal, NamedTuple
+
+
+class Rule(Enum):
+    """A reason against a patch. A partner is another member of one of the target's services."""
+
+    #: Another order changes the target; before the reboot of a node, also one of its guests.
+    TARGET_BUSY = auto()
+    #: Its node reboots; for a node, another node of its cluster is patched or rebooted.
+    NODE_BUSY = auto()
+    PARTNER_BUSY = auto()
+    HA_GROUP_BUSY = auto()
+    #: A name server is patched or rebooted, or the target is one while another target is.
+    NAME_SERVER = auto()
+    #: A node maintenance works in its cluster, or in that of a partner.
+    MAINTENANCE = auto()
+    #: Such a maintenance is halted or paused, and goes on only when an admin says so.
+    MAINTENANCE_STOPPED = auto()
+    #: The target is down until a backup, a migration or HA starts it again.
+    INTERRUPTED = auto()
+    #: A partner is stopped, is in an unknown state, or was broken by a rollout that has not ended.
+    PARTNER_DOWN = auto()
+    UPGRADE_AWAITS_REPAIR = auto()
+    #: The reboot of a node would cost quorum at present.
+    QUORUM = auto()
+    #: The reboot of a node would always cost quorum, or a service.
+    UNSAFE_REBOOT = auto()
+    #: An earlier patch has left the target broken, or it is rolled back whatever is held.
+    NEEDS_REPAIR = auto()
+    PARTNER_NEEDS_REPAIR = auto()
+    #: A patch has broken a partner while the order waited, so that nobody could be warned.
+    PARTNER_JUST_BROKE = auto()
+    #: Another schedule that selects the target has a blackout, or a higher minimum age.
+    BLACKOUT = auto()
+    MINIMUM_AGE = auto()
+
+
+class Answer(Enum):
+    """What follows from an objection."""
+
+    GO = auto()
+    WARN = auto()
+    #: The cause ends by itself. The deadline is the order's expiry, or the end of the rollout's window.
+    WAIT = auto()
+    #: The cause may last. The target is left out after the rollout's ``wait_seconds``.
+    WAIT_BRIEFLY = auto()
+    LEAVE_OUT = auto()
+
+
+class Row(NamedTuple):
+    """The answer for each way of starting a patch."""
+
+    #: A rollout that goes on after failures by itself, as that of a careful schedule does.
+    careful: Answer
+    #: Any other rollout, which includes ``patch GUEST`` and the patches of the assistant.
+    rollout: Answer
+    #: An order without a parent: single, of a batch, an investigation or an offline schedule, or a release upgrade.
+    order: Answer
+
+
+Way = Literal["careful", "rollout", "order"]
+GO, WARN, WAIT, WAIT_BRIEFLY, LEAVE_OUT = Answer.GO, Answer.WARN, Answer.WAIT, Answer.WAIT_BRIEFLY, Answer.LEAVE_OUT
+
+#: An order waits only for work that is under way, which in turn waits for no such order; so nothing can deadlock.
+TABLE: dict[Rule, Row] = {
+    Rule.NODE_BUSY: Row(WAIT, WAIT, WAIT),
+    Rule.PARTNER_BUSY: Row(WAIT, WAIT, WAIT),
+    Rule.NAME_SERVER: Row(WAIT, WAIT, WAIT),
+    Rule.MAINTENANCE: Row(WAIT, WAIT, WAIT),
+    # The order may be the repair that the maintenance needs.
+    Rule.MAINTENANCE_STOPPED: Row(WAIT, WAIT, WARN),
+    Rule.PARTNER_DOWN: Row(WAIT_BRIEFLY, WAIT_BRIEFLY, WARN),
+    Rule.NEEDS_REPAIR: Row(LEAVE_OUT, WARN, WARN),
+    Rule.PARTNER_NEEDS_REPAIR: Row(LEAVE_OUT, WARN, WARN),
+    Rule.PARTNER_JUST_BROKE: Row(LEAVE_OUT, LEAVE_OUT, LEAVE_OUT),
+    # A careful schedule has a window and a minimum age of its own.
+    Rule.BLACKOUT: Row(GO, WARN, WARN),
+    Rule.MINIMUM_AGE: Row(GO, WARN, WARN),
+    # One HA group often has all guests of a cluster, and a batch of them would expire before its end.
+    Rule.HA_GROUP_BUSY: Row(WAIT, WAIT, GO),
+    # An order queues for the lease of its target, and its job sees whether the guest runs.
+    Rule.TARGET_BUSY: Row(WAIT, WAIT, GO),
+    Rule.UPGRADE_AWAITS_REPAIR: Row(LEAVE_OUT, LEAVE_OUT, GO),
+    Rule.INTERRUPTED: Row(WAIT_BRIEFLY, WAIT_BRIEFLY, GO),
+    # The patch of an order reboots no node.
+    Rule.QUORUM: Row(WAIT_BRIEFLY, WAIT_BRIEFLY, GO),
+    Rule.UNSAFE_REBOOT: Row(LEAVE_OUT, LEAVE_OUT, GO),
+}
+
+
+@dataclass(frozen=True)
+class Objection:
+    """A rule that applies to a target, with a sentence for the admin."""
+
+    rule: Rule
+    reason: str
+
+    def answer(self, way: Way) -> Answer:
+        """Return what follows for a way of starting a patch."""
+        answer: Answer = getattr(TABLE[self.rule], way)
+        return answer
+
+
+@dataclass(frozen=True)
+class Obstacle:
+    """Why a step does not begin now, and whether it waits or is left out."""
+
+    answer: Answer
+    reason: str

@@ -1,0 +1,136 @@
+"""Orders without a parent at the gate: their turns, their deadline, and what the admin sees."""
+
+from datetime import timedelta
+from itertools import pairwise
+
+import pytest
+
+from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.patching import batches
+from nanny_ops.protocol.reboot import RebootRequest
+from nanny_ops.protocol.text.clock import stamp
+from tests.fakes.packaged_fleet import Guest
+from tests.fakes.simulated_fleet import PERSON
+from tests.unit.control.gate.site import Site
+
+pytestmark = pytest.mark.safeguard
+BUSY = "Another member of service-db is being patched or rebooted."
+
+
+def took_turns(site: Site, count: int) -> bool:
+    assert len(site.jobs) == count
+    return all(first.end <= second.start for first, second in pairwise(site.jobs))
+
+
+def test_a_batch_patches_partners_in_turn_and_says_why(site: Site) -> None:
+    site.pair()
+    key = site.batch().id
+    site.run(10)
+    shown = site.database.read_now(lambda tx: batches.detail(tx, batches.visible(tx, PERSON, key)))
+    assert shown.waiting == [f"It waits: {BUSY}"]
+    site.run(200)
+    assert took_turns(site, 2)
+
+
+def test_a_batch_patches_the_nodes_of_a_cluster_in_turn(site: Site) -> None:
+    site.guests |= {"pve1": Guest({}), "pve2": Guest({})}
+    site.batch(order={"mode": "apply"}, select={"kinds": ["host"]})
+    site.run(200)
+    assert took_turns(site, 2)
+
+
+def test_dry_runs_of_partners_do_not_wait(site: Site) -> None:
+    site.pair()
+    site.order("other")
+    site.run(1)
+    site.order("app", mode="dry-run")
+    site.run(1)
+    assert not took_turns(site, 2)
+
+
+@pytest.mark.parametrize("way", ["by_order", "by_name"])
+def test_the_service_tags_of_a_schedule_count_for_a_patch_by_hand(site: Site, way: str) -> None:
+    site.pair("pair-db")
+    site.weekly(service_tags=["pair-*"])
+    site.order("other")
+    site.run(1)
+    getattr(site, way)()
+    site.run(200)
+    assert took_turns(site, 2)
+
+
+def test_a_partner_waits_for_the_health_check_after_a_reboot(site: Site) -> None:
+    site.pair()
+    site.start(
+        select={"names": ["other"]}, reboot="always", policy={"mode": "apply", "probes": [{"kind": "tcp", "port": 80}]}
+    )
+    site.run(1)
+    site.order("app")
+    site.run(70)
+    site.jobs = [job for job in site.jobs if job.kind == "reboot"]
+    site.run(200)
+    assert [job.kind for job in site.jobs] == ["reboot", "dry-run", "apply"]
+    assert took_turns(site, 3)
+
+
+@pytest.mark.parametrize(("is_rolled_back", "outcome"), [(False, "earlier_failure"), (True, "nothing_to_do")])
+def test_a_batch_spares_the_partner_of_a_guest_that_it_left_broken(
+    site: Site, is_rolled_back: bool, outcome: str
+) -> None:
+    site.pair()
+    site.guests["app"].has_snapshots = is_rolled_back
+    site.publish("vim", breaks=("app",))
+    _, second = site.batch().targets
+    site.run(200)
+    assert site.stored(second.operation_id).outcome == outcome
+
+
+def test_waiting_orders_take_no_slot_from_other_orders(site: Site) -> None:
+    members = {f"db{number}": "service-db" for number in range(6)}
+    site.add_cluster("d", ["pve3"], members | {"single": ""})
+    site.batch(select={"clusters": ["d"]})
+    site.run(1)
+    assert site.begun() == ["db0", "single"]
+
+
+def test_an_order_that_waits_until_its_deadline_names_the_cause(site: Site) -> None:
+    site.maintain("running", 600)
+    order = site.order("app", expires_at=stamp(site.now + timedelta(seconds=40)))
+    site.run(20)
+    assert order_kind.to_order(site.stored(order.id)).waiting_for == "A node of its cluster is in maintenance."
+    site.run(30)
+    ended = site.stored(order.id)
+    assert ended.outcome == "expired"
+    assert ended.reason == "It was still waiting at its deadline. A node of its cluster is in maintenance."
+
+
+@pytest.mark.parametrize("state", ["halted", "paused"])
+def test_a_stopped_maintenance_only_warns_an_order(site: Site, state: str) -> None:
+    site.maintain(state, 600)
+    assert site.by_order() == [f"A node of its cluster is in a maintenance that is {state}."]
+    site.start(select={"names": ["other"]})
+    site.run(1)
+    assert site.begun() == ["app"]
+
+
+def test_a_reboot_does_not_overtake_the_patch_that_waits_at_the_gate(site: Site) -> None:
+    site.maintain("running", 40)
+    site.order("app")
+    site.run(1)
+    site.call(order_service.place, "reboot", RebootRequest(**site.address("app")), "")
+    site.run(200)
+    assert [job.kind for job in site.jobs] == ["apply", "reboot"]
+
+
+def test_a_warning_that_comes_up_before_the_start_is_stored(site: Site) -> None:
+    site.pair()
+    order = site.order("app")
+    assert order.spec.warnings == []
+    site.report("other", status="stopped")
+    site.run(1)
+    assert site.stored(order.id).spec.warnings == ["other, another member of service-db, is stopped."]
+
+
+def test_the_limits_of_a_schedule_do_not_concern_other_guests(site: Site) -> None:
+    site.weekly(min_age_hours=48)
+    assert site.order("other").spec.warnings == []
