@@ -1,4 +1,4 @@
-"""Simulated nights on a cluster with faults and harmful updates, judged by the two promises; see tests/fakes/night."""
+"""Simulated nights with faults, harmful updates and an admin's acts, judged by the promises; see tests/fakes/night."""
 
 import argparse
 import os
@@ -13,42 +13,47 @@ from multiprocessing import get_context
 from pathlib import Path
 
 from benchmarks._figures import Figure, show
-from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, Verdict
+from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, Verdict
 from tests.fakes.night.play import Played, play
-from tests.fakes.night.scenario import draw
+from tests.fakes.night.scenario import Scenario, draw, draw_series
 
 ROOT = Path(__file__).parents[1]
 
 
-def play_seed(seed: int) -> Played:
-    """Play the night of a seed, and drop its story."""
-    return replace(play(draw(seed)), story=[])
+def play_quietly(scenario: Scenario) -> Played:
+    """Play a scenario, and drop its story."""
+    return replace(play(scenario), story=[])
 
 
-def play_all(seeds: Sequence[int], jobs: int) -> Iterator[Played]:
-    """Play the nights of some seeds in as many processes."""
+def play_all(scenarios: Sequence[Scenario], jobs: int) -> Iterator[Played]:
+    """Play scenarios in as many processes."""
     if jobs == 1:
-        yield from map(play_seed, seeds)
+        yield from map(play_quietly, scenarios)
         return
     with get_context("fork").Pool(jobs) as pool:
-        yield from pool.imap(play_seed, seeds)
+        yield from pool.imap(play_quietly, scenarios)
         pool.close()
         pool.join()
 
 
-def figures_of(nights: list[Played]) -> list[Figure]:
-    """Return the nights that break a promise, and the guests of each verdict."""
+def promises_of(plays: list[Played], unit: str) -> list[Figure]:
+    """Return how many of these nights, or series of nights, break each promise."""
+    if not plays:
+        return []
+    figures = [Figure(unit, len(plays), "")]
+    for number, verdicts in enumerate((PROMISE_1, PROMISE_2, PROMISE_3), 1):
+        count = sum(any(finding.verdict in verdicts for finding in played.findings) for played in plays)
+        figures.append(Figure(f"{unit} that break promise {number}", count, unit, 0))
+    return [*figures, Figure(f"{unit} with a crash", sum(bool(played.crashes) for played in plays), unit, 0)]
 
-    def breaking(verdicts: Sequence[Verdict]) -> int:
-        return sum(any(finding.verdict in verdicts for finding in night.findings) for night in nights)
 
-    guests = Counter(finding.verdict for night in nights for finding in night.findings)
+def figures_of(plays: list[Played]) -> list[Figure]:
+    """Return the plays that break a promise, and the guests of each verdict, counted in each morning."""
+    guests = Counter(finding.verdict for played in plays for finding in played.findings)
     return [
-        Figure("nights", len(nights), ""),
-        Figure("with the following night", sum(night.nights > 1 for night in nights), ""),
-        Figure("nights that break promise 1", breaking(PROMISE_1), "nights", 0),
-        Figure("nights that break promise 2", breaking(PROMISE_2), "nights", 0),
-        Figure("nights with a crash", sum(bool(night.crashes) for night in nights), "nights", 0),
+        *promises_of([played for played in plays if not played.scenario.days], "nights"),
+        *promises_of([played for played in plays if played.scenario.days], "series"),
+        Figure("mornings", sum(played.nights for played in plays), ""),
         *(Figure(verdict, guests[verdict], "guests", 0 if verdict in BROKEN else None) for verdict in Verdict),
         Figure("CPU time", sum(os.times()[:4]), "s"),
     ]
@@ -69,26 +74,29 @@ def on_release(commit: str, arguments: list[str]) -> int:
 def main() -> int:
     """Play and print; return 1 if a night breaks a promise."""
     parser = argparse.ArgumentParser(prog="./run bench nights", description=__doc__)
-    parser.add_argument("--nights", type=int, default=1000)
+    parser.add_argument("--nights", type=int, default=1000, help="single nights with faults")
+    parser.add_argument("--series", type=int, default=200, help="series of nights with an admin's acts between them")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")
+    parser.add_argument("--series-story", type=int, nargs="+", metavar="SEED", help="the same for these series")
     parser.add_argument("--release", metavar="COMMIT", help="play on the product of this commit")
     parser.add_argument("--json", action="store_true", help="print JSON")
     arguments = parser.parse_args()
     if arguments.release:
         return on_release(arguments.release, sys.argv[1:])
-    if arguments.story:
-        for seed in arguments.story:
-            print(play(draw(seed)))
+    if told := [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]:
+        for scenario in told:
+            print(play(scenario))
         return 0
-    nights = []
-    for night in play_all(range(arguments.first_seed, arguments.first_seed + arguments.nights), arguments.jobs):
-        nights.append(night)
-        grave = [finding for finding in night.findings if finding.verdict in (*BROKEN, Verdict.DOWN_BESIDE_SNAPSHOT)]
-        for line in (*grave, *night.crashes[:1]):
-            print(f"seed {night.scenario.seed}: {line}", file=sys.stderr)
-    return show(figures_of(nights), arguments.json)
+    scenarios = [draw(arguments.first_seed + index) for index in range(arguments.nights)]
+    scenarios += [draw_series(arguments.first_seed + index) for index in range(arguments.series)]
+    plays = []
+    for played in play_all(scenarios, arguments.jobs):
+        plays.append(played)
+        for line in (*played.broken, *played.crashes[:1]):
+            print(f"{'series' if played.scenario.days else 'seed'} {played.scenario.seed}: {line}", file=sys.stderr)
+    return show(figures_of(plays), arguments.json)
 
 
 if __name__ == "__main__":

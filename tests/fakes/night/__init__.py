@@ -16,8 +16,9 @@ Not real are
   A guest has one service, which is only seen running; no page or protocol is asked, and no node can
   knock at the ports of a VM;
 - the rights: jobs have all privileges in Proxmox VE;
-- the day. Between two nights nothing runs, so the daily check for updates takes place in the evening.
+- the day. Between two nights the product runs only while the admin acts, and the daily check for updates takes place in
+  the evening or not at all.
 
-Only interfaces that release 0.4.0 (0975c37e) has too may be used here, except those of the lab, so that
+Only interfaces that release 0.5.0 (2168ca60) has too may be used here, except those of the lab, so that
 ``./run bench nights --release`` can play the same nights on it.
 """

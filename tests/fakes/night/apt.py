@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.fakes.night import health
-from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, NEW, OLD, Harm, Inside, Run
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, NEW, Harm, Inside, Run
 
 #: Seconds to refresh the indexes, to download, and to unpack or configure one package.
 REFRESH, DOWNLOAD, PER_PACKAGE = 6, 10, 5
@@ -33,6 +33,9 @@ class Apt:
     script: bytes
     arguments: Sequence[str]
     changed: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        self._found = dict(self.guest.disk.versions)
 
     async def main(self) -> None:
         try:
@@ -88,13 +91,13 @@ class Apt:
     def _plan(self) -> list[str]:
         plan = []
         for name, version in self.guest.disk.versions.items():
-            if version == NEW or name not in self.guest.offered:
+            if version == self.guest.offered.get(name, version):
                 continue
             if why := self._why_left(name):
                 self._leave(name, why)
                 continue
             plan.append(name)
-            if self._has("versions") and f"{name}={_published(name, NEW)}" not in self._list("versions"):
+            if self._has("versions") and f"{name}={self._newest(name)}" not in self._list("versions"):
                 self._note("untested", name=name)
         return plan
 
@@ -103,7 +106,7 @@ class Apt:
             return "excluded"
         if self._has("only") and name not in self._list("only"):
             return "not_selected"
-        if not self._has("versions") or f"{name}={_published(name, NEW)}" in self._list("versions"):
+        if not self._has("versions") or f"{name}={self._newest(name)}" in self._list("versions"):
             return ""
         if {name, "*"}.isdisjoint(self._list("untested")):
             return "newer_than_tested"
@@ -128,12 +131,12 @@ class Apt:
         self._note_if_known("no_network")
         self._report_state(may_restart=b"no_network" not in self.script)
         self._note("ended", how="partial")
-        missing = ", ".join(f"{name} {_published(name, NEW)} ({UNRESOLVED})" for name in plan)
+        missing = ", ".join(f"{name} {self._newest(name)} ({UNRESOLVED})" for name in plan)
         self._exit(4, f"done, but not downloaded, so not installed: {missing}", [])
 
     async def _install(self, plan: list[str]) -> None:
         for name in plan:
-            self.guest.unpack(name, NEW)
+            self.guest.unpack(name, self.guest.offered[name])
             self.changed.append(name)
             await asyncio.sleep(PER_PACKAGE)
         await self._configure()
@@ -144,7 +147,7 @@ class Apt:
         """End a run in which the script of a package has failed."""
         if self._has("put-back") and self.guest.has_old_versions:
             self._note("changed")
-            self.guest.unpack(name, OLD)
+            self.guest.unpack(name, self._found[name])
             self.changed.remove(name)
             await self._configure()
         else:
@@ -226,7 +229,13 @@ class Apt:
         self._exit(6, f"dpkg was interrupted: {damage}. {advice}", listed)
 
     def _leave(self, name: str, why: str) -> None:
-        self._note("left", **_update_of(name), why=why, security=name == LIBRARY)
+        self._note("left", **self._update_of(name), why=why, security=name == LIBRARY)
+
+    def _newest(self, name: str) -> str:
+        return _published(name, self.guest.offered[name])
+
+    def _update_of(self, name: str) -> dict[str, str]:
+        return {"name": name, "old_version": _published(name, self._found[name]), "version": self._newest(name)}
 
     def _has(self, option: str) -> bool:
         return any(word.partition("=")[0] == f"--{option}" for word in self.arguments)
@@ -243,7 +252,7 @@ class Apt:
 
     def _exit(self, code: int, reason: str, listed: list[str]) -> None:
         change = {"action": "upgrade", "repository": "trixie", "size": 400_000}
-        self._print(json.dumps([{**_update_of(name), "security": name == LIBRARY, **change} for name in listed]))
+        self._print(json.dumps([{**self._update_of(name), "security": name == LIBRARY, **change} for name in listed]))
         if reason:
             self.run.stderr += f"apt.sh: {reason}\n".encode()
         self.run.code = code
@@ -253,7 +262,3 @@ class Apt:
 def _published(name: str, version: str) -> str:
     """Return a version as apt shows it. As in Debian, only the packages of one source have the same."""
     return f"{version}-{zlib.crc32(name.encode()) % 1000}"
-
-
-def _update_of(name: str) -> dict[str, str]:
-    return {"name": name, "old_version": _published(name, OLD), "version": _published(name, NEW)}

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
+from random import Random
 from typing import Any
 from urllib.parse import quote, urlencode
 
@@ -15,16 +16,17 @@ from nanny_ops.lab.pve.conf import ConfTree
 from nanny_ops.lab.pve.ha_manager import ROUND, Manager
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.server import Request
+from nanny_ops.lab.pve.state import identity
 from nanny_ops.lab.pve.state.availability import HaResource
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Figures, Guest
 from nanny_ops.lab.pve.state.guest_agent import Ended, Programs
 from nanny_ops.lab.pve.state.node import Node
-from nanny_ops.lab.pve.state.storage import Storage
+from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.lab.pve.state.task import Tasks
 from nanny_ops.machine.proxmox.client import translate
-from tests.fakes.night.guest import Harm, Inside
+from tests.fakes.night.guest import DAILY, NEW, OLD, Harm, Inside
 from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.scenario import GUESTS, NODES, SHARED, THIN, Scenario
 from tests.fakes.night.shell import Shell
@@ -34,18 +36,26 @@ from tests.unit.lab.pve.pretended import ADMIN, rights
 RELEASE = "9.2"
 #: Seconds for which the guests have run when the play begins.
 UPTIME = 86_400
+BACKUPS = "nas"
+TEMPLATE = f"{BACKUPS}:vztmpl/debian-13-standard_13.1-2_amd64.tar.zst"
 _HA_MANAGER = "HA manager"
 
 
 class NightCluster:
-    """Three nodes, each with a thin pool, and a shared storage."""
+    """Three nodes, each with a thin pool, and shared storages for disks and for backups."""
 
     #: For the lab's tasks, which take as long as real ones.
     factor = 1.0
 
     def __init__(self, stage: Stage, scenario: Scenario) -> None:
         self.stage = stage
+        self.scenario = scenario
+        #: The guests that exist, the last guest of each VMID, and all that have ever existed.
         self.guests: dict[int, Inside] = {}
+        self.last_in: dict[int, Inside] = {}
+        self.everyone: list[Inside] = []
+        self._offered = dict.fromkeys(scenario.offered, NEW)
+        self._random = Random(f"guests {scenario.seed}")
         #: How many faults keep names from being resolved.
         self.dns_faults = 0
         booted = self._clock() - 2 * UPTIME
@@ -54,6 +64,9 @@ class NightCluster:
         self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), self._files)
         self.state.storages[THIN] = Storage(THIN, "lvmthin", path="", content=("rootdir", "images"))
         self.state.storages[SHARED] = Storage(SHARED, "rbd", path="", content=("rootdir", "images"), shared=True)
+        backups = Storage(BACKUPS, "nfs", path=f"/mnt/pve/{BACKUPS}", content=("backup", "vztmpl"), shared=True)
+        backups.volumes[""] = [Volume(TEMPLATE, "vztmpl", "tzst", 1 << 27, int(booted))]
+        self.state.storages[BACKUPS] = backups
         if scenario.rebalances_on_start:
             self.state.crs["ha-rebalance-on-start"] = "1"
         self.tasks = Tasks(self._clock, self, self._conduct)
@@ -71,18 +84,47 @@ class NightCluster:
         for guest in self.state.list_guests():
             self._files.write(guest)
 
-    def named(self, name: str) -> Inside:
-        return next(guest for guest in self.guests.values() if guest.name == name)
+    def named(self, label: str) -> Inside:
+        return next(guest for guest in self.everyone if guest.label == label)
+
+    def has(self, guest: Inside) -> bool:
+        return guest in self.guests.values()
+
+    @property
+    def resolver(self) -> Inside | None:
+        return self.named(RESOLVER) if RESOLVER in self.scenario.guests else None
+
+    def add(self, entry: Guest, label: str, *, service: str, harm: Harm | None = None) -> Inside:
+        """Give a guest of Proxmox VE its inside, with the oldest version of each package."""
+        guest = Inside(self.stage, entry, label, service, self._offered, harm, self.resolves)
+        guest.has_old_versions = self.scenario.has_old_versions
+        guest.disk.machine_id = "5e" * 16 if self.scenario.shares_machine_id else self.new_machine_id()
+        if self.scenario.offers_services:
+            self._offered.setdefault(guest.package, NEW)
+        if harm:
+            self._offered[guest.harmful] = NEW
+        self.guests[entry.vmid] = guest
+        self.everyone.append(guest)
+        return guest
+
+    def new_machine_id(self) -> str:
+        return self._random.randbytes(16).hex()
+
+    def publish(self, *, updates_all: bool) -> None:
+        """Offer the new versions of a day; a harmful version is never replaced."""
+        packages = {DAILY, *self._offered} if updates_all else {DAILY}
+        for name in packages - {guest.harmful for guest in self.everyone}:
+            self._offered[name] = str(float(self._offered.get(name, OLD)) + 1)
 
     def storage_of(self, guest: Inside) -> Storage:
-        return self.state.storages[guest.entry.volumes[0].storage]
+        return self.state.storages[guest.storage]
 
     def has_disk(self, guest: Inside) -> bool:
         return guest.entry.volumes[0].volid not in self.storage_of(guest).lost
 
     def resolves(self) -> bool:
         """Return whether the guests can resolve a name."""
-        return not self.dns_faults and self.named(RESOLVER).serves
+        return not self.dns_faults and (self.resolver is None or self.resolver.serves)
 
     def begin(self) -> None:
         """Start the HA manager, for one night."""
@@ -114,22 +156,22 @@ class NightCluster:
         resolver = next(f"192.0.2.{plan.vmid}" for plan in GUESTS if plan.name == RESOLVER)
         for plan in (plan for plan in GUESTS if plan.name in scenario.guests):
             address = f"192.0.2.{plan.vmid}"
-            entry = draft(plan.vmid, plan.kind, plan.node, plan.name, storage=plan.storage, address=address, onboot=1)
+            storage = "local" if plan.name in scenario.without_snapshots else plan.storage
+            entry = draft(plan.vmid, plan.kind, plan.node, plan.name, storage=storage, address=address, onboot=1)
+            identity.make_unique(plan.kind, entry.conf, self._random)
             entry.behaviour.address = address
             if plan.kind == "lxc":
                 entry.conf["nameserver"] = resolver
-            guest = Inside(self.stage, entry, [], scenario.harms.get(plan.name), self.resolves)
-            guest.has_old_versions = scenario.has_old_versions
+            else:
+                entry.conf |= identity.of_new_machine(RELEASE, self._clock() - UPTIME, self._random)
+            guest = self.add(entry, plan.name, service=plan.name, harm=scenario.harms.get(plan.name))
             guest.start(-UPTIME)
-            self.guests[plan.vmid] = guest
+            self.last_in[plan.vmid] = guest
             self.state.create(entry)
             self.state.power.since[plan.vmid] = -UPTIME  # type: ignore[attr-defined]
             if plan.name in scenario.under_ha:
                 sid = f"{'ct' if plan.kind == 'lxc' else 'vm'}:{plan.vmid}"
                 self.state.ha[sid] = HaResource(sid)
-        harmful = [guest.harmful for guest in self.guests.values() if guest.harm]
-        for guest in self.guests.values():  # they share one repository
-            guest.offered = [*scenario.offered, *harmful, guest.package]
 
 
 @dataclass

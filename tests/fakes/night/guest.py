@@ -9,8 +9,11 @@ from enum import StrEnum
 from nanny_ops.lab.pve.state.guest import Guest
 from tests.fakes.night.stage import Stage
 
+#: The version that each guest begins with, and the next; only that one is ever harmful.
 OLD, NEW = "1.0", "2.0"
 KERNEL, INIT, GUEST_AGENT, LIBRARY = "linux-image-amd64", "systemd", "qemu-guest-agent", "openssl"
+#: The package that has a new version every day, and so shows in each night who is patched.
+DAILY = "tzdata"
 #: Seconds from the start of a guest until it serves.
 BOOT = {"lxc": 4.0, "qemu": 25.0}
 
@@ -19,6 +22,8 @@ class Harm(StrEnum):
     """What the new version of one package does to one guest."""
 
     SERVICE_FAILS = "service_fails"
+    #: The service fails once it is restarted with the new library.
+    LIBRARY_BREAKS = "library_breaks"
     DOES_NOT_START = "does_not_start"
     DOES_NOT_BOOT = "does_not_boot"
     AGENT_SILENT = "agent_silent"
@@ -32,6 +37,26 @@ class Disk:
     versions: dict[str, str]
     #: The state of each package that dpkg has not finished.
     unfinished: dict[str, str] = field(default_factory=dict)
+    machine_id: str = ""
+
+
+@dataclass
+class Word:
+    """What the admin has said of a guest."""
+
+    is_excluded: bool = False
+    holds: frozenset[str] = frozenset()
+    is_unticked: bool = False
+    #: None for the copy of a selected guest, which the schedule may take or leave.
+    is_selected: bool | None = False
+
+    @property
+    def leaves_alone(self) -> bool:
+        return self.is_excluded or self.is_unticked
+
+    @property
+    def restrains(self) -> bool:
+        return self.leaves_alone or bool(self.holds)
 
 
 @dataclass
@@ -53,14 +78,17 @@ class Run:
     is_gone: bool = False
 
 
-@dataclass
+@dataclass(eq=False)
 class Inside:
     """One guest; ``entry`` is what Proxmox VE knows of it."""
 
     stage: Stage
     entry: Guest
-    #: The packages that have a new version.
-    offered: list[str]
+    #: Who it is, whatever its name and VMID become.
+    label: str
+    service: str
+    #: The newest version of each package that has a new one; all guests share it.
+    offered: dict[str, str]
     harm: Harm | None
     resolves: Callable[[], bool]
     #: Whether apt can still get the versions that it has replaced.
@@ -83,28 +111,48 @@ class Inside:
     damaged_at: float | None = None
     has_met_harm: bool = False
     was_cut_off: bool = False
+    word: Word = field(default_factory=Word)
+    #: The guests whose VMID, name or disk it has got.
+    lookalikes: "list[Inside]" = field(default_factory=list)
+    #: Why the admin must hear of it before the next run; empty if there is no reason.
+    news: str = ""
+    #: The versions that the admin has gone back from, by package.
+    rejected: dict[str, str] = field(default_factory=dict)
+    #: The packages that were installed against the admin's word of that moment, since the last morning.
+    forbidden: list[str] = field(default_factory=list)
+    #: When each package was last unpacked.
+    unpacked_at: dict[str, float] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         of_machine = [KERNEL, GUEST_AGENT] if self.entry.kind == "qemu" else []
-        self.disk = Disk(dict.fromkeys(sorted([LIBRARY, INIT, self.package, *of_machine]), OLD))
+        self.disk = Disk(dict.fromkeys(sorted([LIBRARY, INIT, DAILY, self.package, *of_machine]), OLD))
 
     @property
     def name(self) -> str:
         return self.entry.name
 
     @property
+    def storage(self) -> str:
+        return self.entry.volumes[0].storage
+
+    @property
     def package(self) -> str:
         """The package of its service."""
-        return f"{self.name}-server"
+        return f"{self.service}-server"
 
     @property
     def unit(self) -> str:
-        return f"{self.name}.service"
+        return f"{self.service}.service"
 
     @property
     def harmful(self) -> str:
         """The package whose new version harms it; empty if there is none."""
-        others = {Harm.DOES_NOT_START: INIT, Harm.DOES_NOT_BOOT: KERNEL, Harm.AGENT_SILENT: GUEST_AGENT}
+        others = {
+            Harm.DOES_NOT_START: INIT,
+            Harm.DOES_NOT_BOOT: KERNEL,
+            Harm.AGENT_SILENT: GUEST_AGENT,
+            Harm.LIBRARY_BREAKS: LIBRARY,
+        }
         return others.get(self.harm, self.package) if self.harm else ""
 
     def suffers(self, harm: Harm, versions: dict[str, str]) -> bool:
@@ -119,7 +167,7 @@ class Inside:
 
     @property
     def service_has_failed(self) -> bool:
-        return self.suffers(Harm.SERVICE_FAILS, self.service_has)
+        return any(self.suffers(harm, self.service_has) for harm in (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS))
 
     @property
     def serves(self) -> bool:
@@ -131,7 +179,7 @@ class Inside:
         return [
             name
             for name in versions
-            if name in self.offered and (versions[name] == OLD or name in self.disk.unfinished)
+            if name in self.offered and (versions[name] != self.offered[name] or name in self.disk.unfinished)
         ]
 
     def start(self, at: float) -> None:
@@ -170,12 +218,20 @@ class Inside:
         """Put the files of a version on the disk."""
         self.disk.versions[package] = version
         self.disk.unfinished[package] = "unpacked"
-        self.changed_at = self.stage.seconds()
+        self.changed_at = self.unpacked_at[package] = self.stage.seconds()
+        if self.word.is_excluded or package in self.word.holds:
+            self.forbidden.append(package)
         if package == self.harmful and version == NEW:
             self.has_met_harm = True
             self.damaged_at = self.stage.seconds()
         if self.snapshots:
             list(self.snapshots.values())[-1].is_used = True
+
+    def reject(self, before: Disk) -> None:
+        """Note the versions that it has lost since the admin has replaced a disk by an earlier one."""
+        for package, version in before.versions.items():
+            if float(version) > float(self.disk.versions[package]) and package in self.unpacked_at:
+                self.rejected[package] = version
 
     def keep(self, name: str) -> None:
         self.snapshots[name] = Snapshot(deepcopy(self.disk))

@@ -10,12 +10,12 @@ RESOLVER = "dns"
 
 
 def port_of(guest: Inside) -> str:
-    return "udp/53" if guest.name == RESOLVER else "tcp/7000"
+    return "udp/53" if guest.service == RESOLVER else "tcp/7000"
 
 
 def profile(guest: Inside) -> list[str]:
     """Return the rows of ``profile.sh``. The programs speak no protocol that the check knows, so it asks nothing."""
-    program = f"{guest.name}-server"
+    program = guest.package
     rows = ["service cron.service running cron cron.service", "boot cron.service"]
     if guest.service_has_failed:
         rows.append(f"service {guest.unit} failed - {guest.unit}")
@@ -24,7 +24,7 @@ def profile(guest: Inside) -> list[str]:
         rows.append(f"port {port_of(guest)} 0.0.0.0 {program} {guest.unit}")
     else:
         rows.append(f"service {guest.unit} starting - {guest.unit}")
-    return [*rows, "end debian-13"]
+    return [*rows, f"end {guest.disk.machine_id:.12}"]
 
 
 def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | None:

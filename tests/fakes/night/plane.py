@@ -7,7 +7,6 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-import msgspec
 from sqlalchemy import func, select
 
 from nanny_ops.control import legacy, scheduler
@@ -21,24 +20,18 @@ from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.notifications import outbox  # noqa: F401  loaded late, but its stand-ins are needed
-from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.orders.driver import Driver
 from nanny_ops.control.patching import scheduled_scan
-from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
-from nanny_ops.control.windows import window_service
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.protocol.agents.feature import ANNOUNCED
-from nanny_ops.protocol.logic import careful
-from nanny_ops.protocol.notification import NotificationRequest
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.schedule import ScheduleRequest
-from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.night import database
 from tests.fakes.night.scenario import NODES
 from tests.fakes.night.stage import Stage
@@ -78,20 +71,6 @@ class Plane:
     def agent(self, node: str) -> HostAgent:
         return HostAgent(node, TEAM, node)
 
-    def set_up(self) -> None:
-        """Do what a new user does: add a mail address, and a schedule for every night with the careful defaults."""
-        window = {"name": "night", "cron": "0 3 * * *", "duration_seconds": careful.NIGHT_SECONDS}
-        schedule = careful.schedule({"name": "nightly", "window": "night"}) | {"select": {}}
-        mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
-
-        def write(tx: Tx) -> None:
-            now = self.stage.plane_time()
-            window_service.create(tx, ADMIN, msgspec.convert(window, WindowRequest), now)
-            schedule_service.create(tx, ADMIN, msgspec.convert(schedule, ScheduleRequest), now)
-            notification_target.create(tx, ADMIN, mail, Endpoint("apprise", "admin", mail.url), now)
-
-        self.database.write_now(write)
-
     def check_for_updates(self, guests: Collection[Guest]) -> None:
         """Order the daily check of each guest."""
 
@@ -101,7 +80,9 @@ class Plane:
             for guest in guests:
                 agent = agents[guest.node]
                 key, name = f"{guest.kind}:{guest.vmid}", f"{guest.kind}-{guest.vmid}"
-                due.append(scheduled_scan.Target(agent, agent.cluster_pk or "", key, name, None))
+                scope = agent.cluster_pk or ""
+                kept = patch_status_store.find(tx, scope, key)
+                due.append(scheduled_scan.Target(agent, scope, key, name, kept.tried_at if kept else None))
             scheduled_scan.place(tx, due, self.stage.plane_time())
 
         self.database.write_now(write)

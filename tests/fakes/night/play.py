@@ -1,4 +1,4 @@
-"""Play one night from the evening to the morning, and the next one too if the first has damaged a guest."""
+"""Play the days and nights of a scenario. Without days that is one night, and the next if a guest was damaged."""
 
 import asyncio
 import logging
@@ -18,6 +18,8 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.logic import careful
 from tests.fakes import virtual_time
 from tests.fakes.night import judge, stand_ins
+from tests.fakes.night.acts import Day
+from tests.fakes.night.admin import Admin
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.faults import Faults
 from tests.fakes.night.judge import BROKEN, Finding, Morning
@@ -83,48 +85,85 @@ class _Night:
         self.plane = Plane(self.stage, home)
         self.nodes: dict[str, Node] = {}
         self.faults = Faults(self.cluster, self.plane, self.nodes)
+        self.admin = Admin(self.cluster, self.plane)
+        self.nights = 0
+        self.findings: list[Finding] = []
+        self._is_set_up = False
+        #: How many mails the admin had read by the last morning.
+        self._read = 0
 
     async def play(self, *, next_night: bool) -> Played:
         for name in NODES:
             self.nodes[name] = Node(name, self.home / name, self.cluster, self.plane)
+        if self.scenario.days:
+            await self._series()
+        else:
+            await self._faulty_night(next_night=next_night)
+        stage, struck = self.stage, self.faults.struck
+        return Played(self.scenario, self.nights, struck, self._damaged(), self.findings, stage.crashes, stage.story)
+
+    async def _faulty_night(self, *, next_night: bool) -> None:
         for fault in self.scenario.faults:
             self.stage.begin(self.faults.play(fault))
-        findings = await self._one_night(1)
-        nights = 1
+        await self._one_night(is_checked=True)
         if next_night and not self.stage.crashes and self._damaged():
-            nights = 2
             self.faults.short_pools.clear()
             await asyncio.sleep(DAY - self.stage.seconds())
-            findings += await self._one_night(2)
-        stage = self.stage
-        return Played(self.scenario, nights, self.faults.struck, self._damaged(), findings, stage.crashes, stage.story)
+            await self._one_night(is_checked=False)
+
+    async def _series(self) -> None:
+        for number, day in enumerate(self.scenario.days, 1):
+            await asyncio.sleep((number - 0.5) * DAY - self.stage.seconds())
+            await self._one_day(day)
+            if self.stage.crashes:
+                return
+            if number > 1:
+                self.cluster.publish(updates_all=day.updates_all)
+            await asyncio.sleep(number * DAY - self.stage.seconds())
+            await self._one_night(is_checked=day.is_checked)
 
     def _damaged(self) -> set[str]:
-        return {guest.name for guest in self.cluster.guests.values() if judge.is_damaged(guest)}
+        return {guest.label for guest in self.cluster.everyone if judge.is_damaged(guest)}
 
-    async def _one_night(self, number: int) -> list[Finding]:
-        stage, plane = self.stage, self.plane
-        before = judge.evening(self.cluster, plane.mails)
+    async def _one_day(self, day: Day) -> None:
         try:
-            await self._begin(number)
+            await self._begin()
+            await asyncio.wait([self.stage.begin(self.admin.spend_day(day.acts))])  # its exception counts as a crash
+        finally:
+            await self.stage.clear()
+
+    async def _one_night(self, *, is_checked: bool) -> None:
+        stage, mails = self.stage, self.plane.mails
+        self.nights += 1
+        before = judge.evening(self.cluster, mails)
+        try:
+            await self._begin()
+            if is_checked:
+                self.plane.check_for_updates([guest.entry for guest in self.cluster.guests.values()])
+            await asyncio.sleep(before.at + EVENING - 1 - stage.seconds())
+            before_run = mails[self._read :]
             await self._await_morning(before)
-            stage.tell(f"MORNING {number}")
-            mails = plane.mails[before.mails :]
-            return list(Morning(number, self.cluster, before, mails, self.faults.short_pools).findings())
+            stage.tell(f"MORNING {self.nights}")
+            morning = Morning(self.nights, self.cluster, before, mails, before_run, self.faults.short_pools)
+            self.findings += morning.findings()
         finally:
             await stage.clear()
+        self._read = len(mails)
+        for guest in self.cluster.everyone:
+            guest.news = ""
+            guest.forbidden.clear()
 
-    async def _begin(self, number: int) -> None:
+    async def _begin(self) -> None:
         self.cluster.begin()
         self.plane.start()
         for node in self.nodes.values():
             await node.join()
-        if number == 1:
-            self.plane.set_up()
+        if not self._is_set_up:
+            self.admin.commands.set_up()
+            self._is_set_up = True
         for node in self.nodes.values():
             self.stage.begin(node.live(self.stage.random.uniform(0, READING)))
         await asyncio.sleep(1)  # the agents listen by then
-        self.plane.check_for_updates([guest.entry for guest in self.cluster.guests.values()])
 
     async def _await_morning(self, before: judge.Evening) -> None:
         """Wait until the morning, or until the report has come and all is quiet; a crash ends the night too."""

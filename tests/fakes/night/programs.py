@@ -13,7 +13,7 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.machine.targets.vm_exec import VmExec
 from tests.fakes.night.cluster import Client, NightCluster
-from tests.fakes.night.guest import Inside, Run
+from tests.fakes.night.guest import Run
 from tests.fakes.night.shell import Shell, bare, done
 
 #: Seconds that one call of pct or pvesh takes, and between two looks at a script.
@@ -41,14 +41,12 @@ class NodePrograms:
             case ["pct", "exec", vmid, "--", *words]:
                 return self._refusal(int(vmid)) or Shell(self.cluster.guests[int(vmid)]).run(words, stdin or b"")
             case ["pct", "status", vmid]:
-                guest = self.cluster.guests[int(vmid)]
-                state = "stopped" if guest.started_at is None else "running"
-                return self._elsewhere(guest) or done(0, f"status: {state}\n")
+                state = "stopped" if self._refusal(int(vmid)) else "running"
+                return self._elsewhere(int(vmid)) or done(0, f"status: {state}\n")
             case ["lvmconfig", *_]:
                 return done(0, "thin_pool_autoextend_threshold=100\n")
             case ["pct" | "qm", "unlock", vmid]:
-                guest = self.cluster.guests[int(vmid)]
-                if refusal := self._elsewhere(guest):
+                if refusal := self._elsewhere(int(vmid)):
                     return refusal
                 self.cluster.state.update(int(vmid), lock=None)
                 return done()
@@ -130,12 +128,13 @@ class NodePrograms:
 
     def _refusal(self, vmid: int) -> ProcessResult | None:
         """Return what ``pct exec`` says if it cannot enter a container."""
-        guest = self.cluster.guests[vmid]
-        if guest.entry.node == self.node and guest.started_at is None:
+        if refusal := self._elsewhere(vmid):
+            return refusal
+        if self.cluster.guests[vmid].started_at is None:
             return done(255, stderr=f"container '{vmid}' not running!\n")
-        return self._elsewhere(guest)
+        return None
 
-    def _elsewhere(self, guest: Inside) -> ProcessResult | None:
-        if guest.entry.node == self.node:
+    def _elsewhere(self, vmid: int) -> ProcessResult | None:
+        if vmid in self.cluster.guests and self.cluster.guests[vmid].entry.node == self.node:
             return None
-        return done(2, stderr=f"Configuration file 'nodes/{self.node}/lxc/{guest.entry.vmid}.conf' does not exist\n")
+        return done(2, stderr=f"Configuration file 'nodes/{self.node}/lxc/{vmid}.conf' does not exist\n")

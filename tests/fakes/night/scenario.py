@@ -1,11 +1,12 @@
 """What a simulated night brings: the cluster, the updates, and the faults, as a seed draws them."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from random import Random
 from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Kind
+from tests.fakes.night.acts import Act, Day, Verb, draw_days
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, Harm
 
 NODES = ("pve1", "pve2", "pve3")
@@ -78,13 +79,14 @@ class Fault:
 
 @dataclass(frozen=True)
 class Scenario:
-    """One night. The seed also decides the IDs, the jitter, and when each agent reads Proxmox VE."""
+    """One night, or several. The seed also decides the IDs, the jitter, and when each agent reads Proxmox VE."""
 
     seed: int = 0
-    #: The names of the guests that exist, ``dns`` among them; a small cluster plays faster.
+    #: The names of the guests that exist; a small cluster plays faster.
     guests: tuple[str, ...] = tuple(guest.name for guest in GUESTS)
-    #: The shared packages that have a new version; that of each guest's service always has one.
+    #: The shared packages that have a new version, and whether that of each guest's service has one.
     offered: tuple[str, ...] = (LIBRARY, INIT, KERNEL)
+    offers_services: bool = True
     under_ha: tuple[str, ...] = ("shop", "forum")
     rebalances_on_start: bool = False
     #: By the name of the guest.
@@ -92,6 +94,12 @@ class Scenario:
     faults: tuple[Fault, ...] = ()
     #: Whether apt can still get the versions that it has replaced.
     has_old_versions: bool = False
+    #: The containers on a storage that has no snapshots.
+    without_snapshots: tuple[str, ...] = ()
+    #: Whether all guests come from an image that has a machine-id.
+    shares_machine_id: bool = False
+    #: With days, a night follows each of them, and no fault is played.
+    days: tuple[Day, ...] = ()
 
 
 def draw(seed: int) -> Scenario:
@@ -99,7 +107,7 @@ def draw(seed: int) -> Scenario:
     random = Random(seed)
     harmed = random.sample(GUESTS, random.choices((0, 1, 2, 3), (45, 42, 11, 2))[0])
     count = random.choices((0, 1, 2, 3, 4), (15, 25, 30, 20, 10))[0]
-    return Scenario(
+    scenario = Scenario(
         seed=seed,
         offered=(LIBRARY, *(name for name in (INIT, KERNEL) if random.random() < 0.6)),
         under_ha=("shop", "forum", "erp") if random.random() < 0.5 else ("shop", "forum"),
@@ -107,6 +115,30 @@ def draw(seed: int) -> Scenario:
         harms={guest.name: random.choice(_HARMS[guest.kind]) for guest in harmed},
         faults=tuple(_draw_fault(random, harmed) for _ in range(count)),
         has_old_versions=random.random() < 0.5,
+        without_snapshots=(random.choice(("wiki", "git")),) if random.random() < 0.2 else (),
+    )
+    if random.random() < 0.1:
+        users = random.sample(scenario.guests, random.choice((2, 3)))
+        return replace(scenario, harms=dict.fromkeys(users, Harm.LIBRARY_BREAKS))
+    return scenario
+
+
+def draw_series(seed: int) -> Scenario:
+    """Return three nights in a row on a small cluster, with the admin's acts before each."""
+    random = Random(f"series {seed}")
+    guests = ("wiki", "git", "erp")
+    days = draw_days(random, guests, 3)
+    scenario = Scenario(seed, guests, (LIBRARY,), under_ha=(), shares_machine_id=random.random() < 0.3, days=days)
+    if random.random() < 0.8:
+        return scenario
+    # The library breaks each guest that gets it, and the containers cannot go back.
+    attempt = random.choice((Act(Verb.PATCH, "wiki"), Act(Verb.PATCH, "git"), Act(Verb.RENEW_SCHEDULE)))
+    return replace(
+        scenario,
+        offers_services=False,
+        harms=dict.fromkeys(guests, Harm.LIBRARY_BREAKS),
+        without_snapshots=("wiki", "git"),
+        days=(days[0], replace(days[1], acts=(attempt, *days[1].acts)), *days[2:]),
     )
 
 

@@ -1,0 +1,93 @@
+"""The admin's commands to a simulated control plane; each calls the service behind its route."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.notifications import target as notification_target
+from nanny_ops.control.notifications.sender import Endpoint
+from nanny_ops.control.patching import exclusion, hold_admin
+from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.windows import window_service
+from nanny_ops.errors import NannyError
+from nanny_ops.protocol.exclusion import ExclusionRequest
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.notification import NotificationRequest
+from nanny_ops.protocol.package_exception import ExceptionRequest
+from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.window import WindowRequest
+from tests.fakes.night.plane import ADMIN, Plane
+from tests.fakes.night.scenario import NODES
+
+SCHEDULE = "nightly"
+
+
+@dataclass
+class Commands:
+    """A guest is given by the VMID that it has now."""
+
+    plane: Plane
+
+    def set_up(self) -> None:
+        """Do what a new user does: add a mail address, and a schedule for every night with the careful defaults."""
+        window = WindowRequest(name="night", cron="0 3 * * *", duration_seconds=careful.NIGHT_SECONDS)
+        mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
+        self._call(window_service.create, window)
+        self._add_schedule([], [])
+        self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
+
+    def exclude(self, vmid: int) -> None:
+        self._call(exclusion.exclude, self._id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
+
+    def hold(self, vmid: int, package: str) -> None:
+        request = ExceptionRequest(package=package, reason="certified", scope="guest", guest_id=self._id_of(vmid))
+        self._call(hold_admin.add, request)
+
+    def add_to_schedule(self, part: str, vmid: int) -> None:
+        """Add a VMID to the schedule's ``select`` or ``exclude``, and send the rest back as it is stored."""
+        stored = self.plane.database.read_now(lambda tx: schedule_service.visible(tx, ADMIN, SCHEDULE)).request
+        request = msgspec.convert(msgspec.to_builtins(stored), ScheduleRequest)
+        old = getattr(request, part)
+        request = replace(request, **{part: replace(old, vmids=sorted({*old.vmids, vmid}))})
+        self._call(schedule_service.change, SCHEDULE, replace(request, all=request.all and part != "select"))
+
+    def renew_schedule(self, *, selected: list[int], unticked: list[int]) -> None:
+        self._call(schedule_service.remove, SCHEDULE)
+        self._add_schedule(selected, unticked)
+
+    def patch(self, name: str, vmid: int) -> None:
+        """Do ``nanny-ops patch GUEST --yes``; a refusal is told in the story."""
+        request = msgspec.convert(careful.by_hand([name], {"vmids": [vmid]}, {}, reboots=True), RolloutRequest)
+        try:
+            prepared = self._call(rollout_kind.prepare, request)
+            self.plane.database.write_now(lambda tx: rollout_kind.create(tx, prepared, self._now(), None))
+        except NannyError as error:
+            self.plane.stage.tell(f"the patch by hand is refused: {error.message}")
+
+    def _add_schedule(self, selected: list[int], unticked: list[int]) -> None:
+        choice = {"all": not selected, "select": {"vmids": selected}, "exclude": {"vmids": unticked}}
+        schedule = careful.schedule({"name": SCHEDULE, "window": "night", **choice})
+        self._call(schedule_service.create, msgspec.convert(schedule, ScheduleRequest))
+
+    def _id_of(self, vmid: int) -> str:
+        def find(tx: Tx) -> str:
+            scope = agent_store.get_many(tx, NODES)[NODES[0]].cluster_pk or ""
+            guest = proxmox_store.known_guest(tx, scope, vmid)
+            assert guest is not None, f"the product does not list guest {vmid}"
+            return guest.id
+
+        return self.plane.database.read_now(find)
+
+    def _call(self, service: Callable[..., Any], *arguments: object) -> Any:
+        return self.plane.database.write_now(lambda tx: service(tx, ADMIN, *arguments, self._now()))
+
+    def _now(self) -> datetime:
+        return self.plane.stage.plane_time()

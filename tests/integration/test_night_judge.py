@@ -1,0 +1,42 @@
+"""The judge of the simulated nights can fail: each test takes a safeguard out of the product, and expects a verdict."""
+
+from dataclasses import replace
+
+import pytest
+
+from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.protocol.logic import careful, step_end
+from nanny_ops.protocol.logic.step_end import Next
+from tests.fakes.night.guest import Harm
+from tests.fakes.night.judge import PROMISE_1, Verdict
+from tests.fakes.night.scenario import Scenario
+from tests.integration.test_nights import change_row, played, verdicts
+
+HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS})
+
+
+@pytest.mark.parametrize(
+    ("guest", "harm"), [("wiki", Harm.SERVICE_FAILS), ("wiki", Harm.DOES_NOT_START), ("erp", Harm.DOES_NOT_BOOT)]
+)
+def test_without_any_rollback_promise_1_is_broken_whatever_the_report_says(
+    monkeypatch: pytest.MonkeyPatch, guest: str, harm: Harm
+) -> None:
+    for end in step_end.TABLE:
+        if step_end.follows(end) is Next.ROLL_BACK:
+            change_row(monkeypatch, end, Next.FAIL)
+    (finding,) = played(Scenario(guests=(guest,), harms={guest: harm})).broken
+    assert finding.verdict is Verdict.DOWN_BESIDE_SNAPSHOT
+    assert finding.verdict in PROMISE_1
+
+
+def test_a_snapshot_that_was_never_made_is_no_excuse(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(careful.POLICY, "protect", "none")
+    assert verdicts(played(HARMED)) == {("wiki", Verdict.DOWN_BESIDE_SNAPSHOT)}
+
+
+def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    scenario = replace(HARMED, without_snapshots=("wiki",))
+    assert played(scenario, next_night=True).broken == []
+    monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
+    found = [(finding.night, finding.verdict) for finding in played(scenario, next_night=True).broken]
+    assert found == [(1, Verdict.DOWN_UNTOLD), (2, Verdict.DOWN_UNTOLD)]
