@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from nanny_ops.cli.operator.support.name_lookup import ALL
-from nanny_ops.cli.terminal.table import warn
+from nanny_ops.cli.terminal.table import is_window, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, SettingsError
 
@@ -16,9 +16,18 @@ COMMON = frozenset(
 )
 
 
-def check(client: Client, packages: Sequence[str], *, is_selection: bool = False, is_quiet: bool = False) -> None:
-    """Raise SettingsError for a guest among packages to leave out, or warn if a package of that name is known.
+def check(
+    client: Client,
+    packages: Sequence[str],
+    *,
+    is_selection: bool = False,
+    is_quiet: bool = False,
+    is_hold: bool = False,
+) -> None:
+    """Warn of a guest's name among packages to leave out; raise SettingsError for a guest's number.
 
+    At a terminal a name that no known package has is refused too, before the guest is patched. A script goes on, since
+    the package may just not be listed yet, and so does a hold, which patches nothing.
     ``is_selection`` says that the command has ``--exclude-name``; ``is_quiet`` leaves out the warning.
     """
     if not packages:
@@ -28,13 +37,14 @@ def check(client: Client, packages: Sequence[str], *, is_selection: bool = False
     except NannyError:  # the command itself may still be allowed, and reports its own errors
         return
     names = {str(guest[key]).lower(): str(guest["name"]) for guest in guests for key in ("vmid", "name")}
+    refuses_unknown = is_window() and not is_hold
     for word in packages:
         if word.lower() not in names:
             continue
         advice = f"To leave the guest alone, run 'nanny-ops guest exclude {names[word.lower()] or word}'"
         if is_selection:
             advice += f"; to leave it out only here, give --exclude-{'vmid' if word.isdecimal() else 'name'} {word}"
-        if word.isdecimal() or not _may_be_package(client, word):
+        if word.isdecimal() or (refuses_unknown and not _may_be_package(client, word)):
             pattern = "" if word.isdecimal() else f" If you mean a package, write '{word}*'."
             raise SettingsError(f"'{word}' is a guest, not a package; nothing was changed. {advice}.{pattern}")
         if not is_quiet:

@@ -1,5 +1,6 @@
 """The argument TARGET of ``investigate``, ``patch`` and ``reboot``: a guest's number or name, or a host."""
 
+import difflib
 from dataclasses import dataclass
 from typing import Annotated, Any
 
@@ -58,8 +59,13 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
     names = [*(guest["name"] for guest in guests), *(agent["hostname"] for agent in agents)]
     if ctx and ctx.parent and name not in EVERYTHING:
         typed = ctx.meta.get(ARGUMENTS) or [name]
-        if hint := command_hint.for_verb(ctx.parent, typed):
-            raise SettingsError(f"There is no guest, host or command '{name}'. {hint}")
+        hint = command_hint.for_verb(ctx.parent, typed)
+        message = f"There is no guest, host or command '{name}'. {hint}".strip()
+        # Only a misspelt verb is a mistake of usage; a word such as 'backup' may well be the name of a former guest.
+        if difflib.get_close_matches(name, getattr(ctx.parent.command, "commands", ()), n=1):
+            raise SettingsError(message if hint else message + suggestion(name, names))
+        if hint:
+            raise NotFound(message)
     missing = f"There is no guest or host '{name}'"
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         if ctx.params.get("dry_run"):

@@ -272,6 +272,7 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
         ("patch shop db1", Conflict, "db1 is left out: It is not running"),
         ("patch shop n1", SettingsError, "Name several guests, or one host."),
         ("patch far", Conflict, "pve3"),
+        ("patch backup", NotFound, "'backup'"),
         ("patch lsit", SettingsError, "Did you mean 'nanny-ops patch list'?"),
         ("reboot cancle", SettingsError, "Did you mean 'nanny-ops reboot cancel ORDER'?"),
     ],

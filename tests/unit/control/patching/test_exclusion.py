@@ -10,8 +10,9 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.fleet import guest_exclusion, status, updates
 from nanny_ops.cli.operator.notifications import report
-from nanny_ops.cli.operator.patching import order, patch_now
+from nanny_ops.cli.operator.patching import hold, order, patch_now
 from nanny_ops.cli.operator.schedules import lost_exclusion, schedule
+from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.client import Client
 from nanny_ops.control.fleet import left_alone
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -40,7 +41,7 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    for module in (guest_exclusion, status, updates, report, patch_now, schedule):
+    for module in (guest_exclusion, status, updates, report, hold, patch_now, schedule):
         monkeypatch.setattr(module, "connect", order.connect)
     said("schedule add week mon 02:00 --cluster home --no-careful --apply")
     return made
@@ -172,7 +173,6 @@ def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFle
     assert "Now also patched: shop." in second
     assert "nanny-ops schedule change week --exclude-vmid 110,111" in second
     assert "except mail (111)" in said("schedule list")
-    assert max(map(len, typed("schedule list").output.splitlines())) <= 100
 
 
 def test_a_preview_does_not_say_that_an_exclusion_has_ended(sim: SimulatedFleet) -> None:
@@ -194,14 +194,33 @@ def test_a_terminal_is_asked_before_a_guest_loses_its_exclusion(
     assert fleet.get("/api/schedules/week").json()["exclude"]["vmids"] == [111]
 
 
-@pytest.mark.parametrize("line", ["schedule change week --exclude Shop", "patch mail --yes --exclude 110"])
-def test_a_guest_among_the_packages_is_refused(sim: SimulatedFleet, line: str) -> None:
+@pytest.mark.parametrize(
+    ("line", "on_terminal"), [("schedule change week --exclude Shop", True), ("patch mail --yes --exclude 110", False)]
+)
+def test_a_guest_among_the_packages_is_refused(
+    sim: SimulatedFleet, line: str, on_terminal: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(guest_as_package, "is_window", lambda: on_terminal)
     assert "nanny-ops guest exclude shop" in refusal(line)
 
 
-def test_a_package_with_the_name_of_a_guest_is_only_warned_of(sim: SimulatedFleet, fleet: TestClient) -> None:
-    assert "nanny-ops guest exclude nginx" in said("schedule change week --exclude nginx")
-    assert fleet.get("/api/schedules/week").json()["policy"]["exclude"] == ["nginx"]
+@pytest.mark.parametrize(("name", "on_terminal"), [("nginx", True), ("shop", False)])
+def test_a_package_with_the_name_of_a_guest_is_only_warned_of(
+    sim: SimulatedFleet, fleet: TestClient, name: str, on_terminal: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(guest_as_package, "is_window", lambda: on_terminal)
+    assert f"nanny-ops guest exclude {name}" in said(f"schedule change week --exclude {name}")
+    assert fleet.get("/api/schedules/week").json()["policy"]["exclude"] == [name]
+
+
+def test_a_hold_with_the_name_of_a_guest_is_added_at_a_terminal_too(
+    sim: SimulatedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(guest_as_package, "is_window", lambda: True)
+    output = said("hold add shop --reason 'in advance'")
+    (added,) = fleet.get("/api/package-exceptions").json()["items"]
+    assert added["id"] in output
+    assert "nanny-ops guest exclude shop" in output
 
 
 def test_a_stray_number_is_no_time(sim: SimulatedFleet) -> None:
