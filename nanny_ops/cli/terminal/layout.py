@@ -8,7 +8,6 @@ from rich.cells import cell_len
 
 #: The column separator; a cell never contains two spaces in a row, so it is unambiguous.
 GAP = "  "
-ELLIPSIS = " ..."
 #: Columns up to the first width are never folded: an age stays on one line. Wider ones are folded down to the second.
 MAX_UNFOLDED_WIDTH, MIN_WIDTH = 24, 16
 #: Where rows are not folded, a longer cell moves the rest of its own row, instead of padding all other rows.
@@ -23,18 +22,6 @@ def natural(table: Sequence[Sequence[str]]) -> list[int]:
 def width_of(table: Sequence[Sequence[str]]) -> int:
     """Return how wide a table is with every cell on one line."""
     return _total(natural(table))
-
-
-def with_last_column_cut(table: Sequence[Sequence[str]], room: int) -> list[list[str]]:
-    """Return a table whose last cells end after the last word that fits, with an ellipsis if more would follow."""
-    width = max(room - _total([*natural(table)[:-1], 0]), MIN_WIDTH)
-    return [[*row[:-1], _cut(row[-1], width)] for row in table]
-
-
-def _cut(text: str, width: int) -> str:
-    if cell_len(text) <= width:
-        return text
-    return fold(text, width - len(ELLIPSIS))[0] + ELLIPSIS
 
 
 def unfolded(table: Sequence[Sequence[str]]) -> list[str]:

@@ -1,7 +1,8 @@
 """Lists on the terminal: a table for people, JSON for programs with every key and each instant as it was sent.
 
-A table has its main columns. On a terminal they are wrapped between words; in a pipe no cell is wrapped, so that a row
-can be searched for. With ``--wide`` a table has every column, and each row is one line.
+On a terminal a table has its main columns, wrapped between words, and may change with any release. In a pipe and with
+``--wide`` it has every column and one line for each row. Scripts read these two by position, so their rows, columns and
+values stay as released, and a new column comes last. ``tests/golden/lists`` pins both for every list.
 """
 
 import json
@@ -32,21 +33,19 @@ Plain = str | tuple[str, Callable[[Any], Any]]
 FULL_ID = re.compile(r"\b([a-z]+-[0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b")
 #: Placeholder for an empty cell in a pipe, so that later columns keep their position.
 EMPTY_CELL = "-"
-#: The width of a table in a pipe, whose reader is often a pager or a mail.
-PIPE_WIDTH = 100
 NOTE_INDENT = " " * 4
 
 
 @dataclass(frozen=True)
 class Extra:
-    """A column that only ``--wide`` has."""
+    """A column that only ``--wide`` and pipes have."""
 
     column: Plain
 
 
 @dataclass(frozen=True)
 class Note:
-    """The last main column, which has sentences. If the table is too wide with them, each stands below its row."""
+    """The last main column, which has sentences. If the terminal is too narrow for them, each stands below its row."""
 
     column: Plain
 
@@ -68,9 +67,17 @@ class View:
 VIEW: ContextVar[View] = ContextVar("view", default=View())  # noqa: B039  it is frozen
 
 
-def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as_json: bool, title: str = "") -> None:
+def show(
+    rows: Sequence[Mapping[str, Any]],
+    columns: Mapping[str, Column],
+    *,
+    as_json: bool,
+    title: str = "",
+    piped: Mapping[str, Column] | None = None,
+) -> None:
     """Print rows; ``columns`` maps each heading to its column. JSON has every key.
 
+    ``piped`` has the columns for a pipe, if people get another order or other words.
     The first column is never wrapped, since users copy it. If there are no rows, stderr says so.
     """
     if as_json:
@@ -82,9 +89,12 @@ def show(rows: Sequence[Mapping[str, Any]], columns: Mapping[str, Column], *, as
         return
     if title:
         print(_bold(title))
-    wanted = dict(columns) if is_wide() else _visible_columns(columns, rows)
+    is_complete = is_wide() or is_piped()
+    wanted = columns if is_complete else _visible_columns(columns, rows)
+    if piped and is_piped():
+        wanted = piped
     table = [list(wanted), *([_cell(row, heading, item) for heading, item in wanted.items()] for row in rows)]
-    if is_wide():
+    if is_complete:
         head, *body = _one_line_each(table)
     else:
         head, *body = _fitted(table, has_notes=isinstance([*wanted.values()][-1], Note))
@@ -96,15 +106,11 @@ def _one_line_each(table: Sequence[Sequence[str]]) -> list[list[str]]:
 
 
 def _fitted(table: list[list[str]], *, has_notes: bool) -> list[list[str]]:
-    """Return the lines of each row, the headings first, for the width of the output."""
-    room = line_width()
-    has_ids = all(FULL_ID.fullmatch(row[0]) for row in table[1:])
-    if is_window() or layout.width_of(table) > room:
-        table = [[shortened(cell) for cell in row] for row in table]
+    """Return the lines of each row, the headings first, for the width of the terminal."""
+    room = window()
+    table = [[shortened(cell) for cell in row] for row in table]
     if not has_notes or layout.width_of(table) <= room:
         return _laid_out(table)
-    if has_ids and not is_window():  # scripts take the first word of each line for an id
-        return _one_line_each(layout.with_last_column_cut(table, room))
     found = _laid_out([row[:-1] for row in table])
     for lines, row in zip(found[1:], table[1:], strict=True):
         if row[-1]:
@@ -113,13 +119,11 @@ def _fitted(table: list[list[str]], *, has_notes: bool) -> list[list[str]]:
 
 
 def _laid_out(table: Sequence[Sequence[str]]) -> list[list[str]]:
-    if not is_window():
-        return _one_line_each(table)
     widths = layout.fit_widths(table, window())
     return [layout.lines(row, widths) for row in table]
 
 
-def show_one(row: Mapping[str, Any], *, as_json: bool, wrap_in_pipe: bool = False) -> None:
+def show_one(row: Mapping[str, Any], *, as_json: bool) -> None:
     """Print one object, one non-empty field per line, wrapped on a terminal."""
     if as_json:
         print(json.dumps(dict(row), indent=2))
@@ -127,12 +131,25 @@ def show_one(row: Mapping[str, Any], *, as_json: bool, wrap_in_pipe: bool = Fals
     fields = {label(key): _named(key, written(value, key)) for key, value in row.items()}
     fields = {key: text for key, text in fields.items() if text}
     width = max(map(len, fields), default=0)
-    room = line_width() - width - len(layout.GAP) if is_window() or wrap_in_pipe else sys.maxsize
+    room = window() - width - len(layout.GAP) if is_window() else sys.maxsize
     for key, text in fields.items():
         first, *rest = (line for part in text.splitlines() for line in layout.fold(part, room))
         print(
             "\n".join([f"{key:{width}}{layout.GAP}{first}", *(" " * (width + len(layout.GAP)) + item for item in rest)])
         )
+
+
+def is_piped() -> bool:
+    """Return whether a list has its form for scripts: no row is left out or summed up, and codes stay codes.
+
+    ``--wide`` has the rows and words of the terminal in a pipe too, since the scripts of 0.5.0 read those.
+    """
+    return not is_window() and not is_wide()
+
+
+def in_order(columns: Mapping[str, Column], *first: str) -> dict[str, Column]:
+    """Return the columns with the headings ``first``, and then the others."""
+    return {heading: columns[heading] for heading in (*first, *columns)}
 
 
 def is_wide() -> bool:
@@ -148,11 +165,6 @@ def is_window() -> bool:
 def window() -> int:
     """Return how many characters fit on a line of the terminal."""
     return shutil.get_terminal_size().columns
-
-
-def line_width() -> int:
-    """Return how many characters fit on a line of the output, on a terminal or in a pipe."""
-    return window() if is_window() else PIPE_WIDTH
 
 
 def shortened(text: str) -> str:

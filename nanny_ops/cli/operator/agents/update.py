@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, in_order, show, show_one
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.update import Update
 
@@ -24,6 +24,7 @@ COLUMNS: dict[str, Column] = {
     "when": ("created_at", age),
     "result": Note("reason"),
 }
+PIPED = in_order(COLUMNS, "update", "agent", "version", "state", "result", "when")
 Order = Annotated[str, id_argument("UPDATE", "updates")]
 
 
@@ -41,7 +42,7 @@ def list_updates(
         found = [asdict(order) for order in client.updates(limit, agent_id=agent_id, status=status, outcome=outcome)]
     for row in () if as_json else found:
         row["state"] = row["outcome"] or row["status"]
-    show(found, COLUMNS, as_json=as_json)
+    show(found, COLUMNS, as_json=as_json, piped=PIPED)
 
 
 @app.command("show")

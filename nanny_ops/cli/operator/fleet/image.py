@@ -9,7 +9,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, pick
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, is_wide, show, warn
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, is_piped, is_wide, show, warn
 from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol.views.image import ImageRow, ImageState
 
@@ -26,6 +26,7 @@ COLUMNS: dict[str, Column] = {
     "release notes": Extra("notes_url"),
     "note": Note("remark"),
 }
+PIPED = COLUMNS | {"state": "state"}
 
 
 @app.command("list")
@@ -39,7 +40,7 @@ def list_images(
     with connect() as client:
         guest_id = str(pick(client.inventory("guests", ALL), guest, GUEST_NAMES, "guest")["id"]) if guest else ""
         found = client.images(limit, guest_id=guest_id, state=state)
-    show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json)
+    show([asdict(row) | ({} if as_json else _in_words(row)) for row in found], COLUMNS, as_json=as_json, piped=PIPED)
     if not (as_json or found or state):
         warn("Only a check of a guest finds its containers; 'nanny-ops patch GUEST --dry-run' checks one now.")
     if not as_json and any(row.state == "unchecked" for row in found):
@@ -48,7 +49,7 @@ def list_images(
 
 def _in_words(row: ImageRow) -> dict[str, str]:
     image, remark = row.image, row.remark()
-    if not is_wide():
+    if not (is_wide() or is_piped()):
         image = row.image.rpartition("/")[2]  # registry and owner would take half of the line
         if row.newer_tags():
             remark = f"{remark} Newer tags: {row.newer_tags()}.".strip()

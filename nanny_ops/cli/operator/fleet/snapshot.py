@@ -36,6 +36,7 @@ COLUMNS: dict[str, Column] = {
     "order": Extra("operation_id"),
     "note": Note("why"),
 }
+PIPED = COLUMNS | {"state": "state"}
 REMOVALS: dict[str, Column] = {"snapshot": "name", "guest": "who", "state": "state", "order": "order", "why": "why"}
 KEPT_COLUMNS: dict[str, Column] = {"snapshot": "name", "guest": "vmid", "why": "why", "reason": "reason"}
 #: Reasons for which a snapshot stays although it should go.
@@ -63,7 +64,8 @@ def list_snapshots(
         filters = {**_where(client, guest, agent, cluster), "state": state, "kind": kind}
         filters |= {"older_than_hours": "" if older_than is None else str(older_than), "past": "true" if past else ""}
         found = client.snapshots(limit, **filters)
-    show([asdict(snapshot) if as_json else _row(snapshot) for snapshot in found], COLUMNS, as_json=as_json)
+    rows = [asdict(snapshot) if as_json else _row(snapshot) for snapshot in found]
+    show(rows, COLUMNS, as_json=as_json, piped=PIPED)
 
 
 @app.command("show")

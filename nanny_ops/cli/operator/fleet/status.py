@@ -39,7 +39,7 @@ def status(as_json: AsJson = False) -> None:
     else:
         typer.echo("Nothing needs attention.")
     typer.echo()
-    show_one(_summary(found), as_json=False, wrap_in_pipe=True)
+    show_one(_summary(found), as_json=False)
 
 
 def _summary(found: FleetOverview) -> dict[str, str]:

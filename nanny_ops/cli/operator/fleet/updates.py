@@ -10,7 +10,20 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal import layout
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, line_width, print_lines, show
+from nanny_ops.cli.terminal.table import (
+    AsJson,
+    Column,
+    Extra,
+    Limit,
+    Note,
+    age,
+    flag,
+    is_piped,
+    is_window,
+    print_lines,
+    show,
+    window,
+)
 from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.patch_report import StaleService
@@ -33,6 +46,8 @@ COLUMNS: dict[str, Column] = {
     "checked": ("looked_at", age),
     "note": Note("why"),
 }
+PIPED = {heading: column for heading, column in COLUMNS.items() if heading != "application"}
+PIPED |= {"state": "state", "application": "application", "left alone": "kept_by"}
 
 
 @app.callback()
@@ -56,28 +71,29 @@ def list_updates(
     filters |= {name: "true" for name, wanted in (("security", security), ("restart", restart)) if wanted}
     with connect() as client:
         found = client.upkeep(limit, **filters)
+    if as_json or is_piped():
+        show(found if as_json else [_row(row) for row in found], PIPED, as_json=as_json)
+        return
     columns = dict(COLUMNS)
     if not any(row.get("applications") for row in found):
         del columns["application"]
-    if as_json:
-        show(found, columns, as_json=True)
-        return
     rows = [_row(row) for row in found if _has_known_updates(row)]
     left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))
     if rows or not left_alone:
         show(rows, columns, as_json=False)
-    print_lines(layout.fold(left_alone, line_width()))
+    print_lines(layout.fold(left_alone, window()) if is_window() else [left_alone])
 
 
 def waiting(kept: Mapping[str, Any] | None) -> str:
     """Format a guest's pending updates: ``12 (3 security)``, ``none``, or ``?`` if unknown."""
-    if kept and kept.get("kept_by"):
+    if kept and kept.get("kept_by") and not is_piped():
         return f"{kept['pending']}, left alone" if kept.get("pending") else "left alone"
     if not kept or kept["state"] == "unknown":
         return "?"
     security = f" ({_security(kept)} security)" if kept["security"] else ""
     others = [counted(kept["images_pending"], "image")] if kept.get("images_pending") else []
-    others += kept.get("applications_pending", [])
+    if not is_piped():
+        others += kept.get("applications_pending", [])
     if others:
         return ", ".join([f"{kept['pending']}{security}", *others] if kept["pending"] else others)
     return f"{kept['pending']}{security}" if kept["state"] == "pending" else "none"

@@ -21,7 +21,7 @@ from nanny_ops.cli.terminal.table import (
     Limit,
     Note,
     age,
-    is_window,
+    in_order,
     moment,
     printable,
     show,
@@ -99,6 +99,7 @@ COLUMNS: dict[str, Column] = {
     "created": Extra(("created_at", age)),
     "id": Extra("id"),
 }
+PIPED = in_order(COLUMNS, "id")
 PROPOSAL_COLUMNS: dict[str, Column] = {
     "package": "package",
     "version": "version",
@@ -141,13 +142,12 @@ def add(
     until = stamp(now() + timedelta(seconds=lifetime)) if lifetime else expires_at
     with connect() as client:
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
-        guest_as_package.check(client, [package], is_quiet=bool(guest))
+        guest_as_package.check(client, [package], is_quiet=bool(guest), is_hold=True)
         created = client.add_exception(body)
     if as_json:
         show_one(asdict(created), as_json=True)
     else:
-        if not is_window():  # for scripts; people release a hold by its package
-            typer.echo(created.id)
+        typer.echo(created.id)
         where = f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "everywhere"
         end = f"until {moment(created.expires_at)} UTC" if created.expires_at else "until 'nanny-ops hold remove'"
         print(printable(f"{created.package} stays at its version {where}, {end}."), file=sys.stderr)
@@ -170,7 +170,7 @@ def list_exceptions(
         # A program that lists the holds and removes each has never released a suspect.
         wanted = "true" if suspects or not as_json else ""
         found = client.exceptions(limit, active="" if every else "true", suspects=wanted)
-    show([_json_row(hold) if as_json else _row(hold) for hold in found], COLUMNS, as_json=as_json)
+    show([_json_row(hold) if as_json else _row(hold) for hold in found], COLUMNS, as_json=as_json, piped=PIPED)
     if not as_json and any(hold.active for hold in found):
         typer.echo("'nanny-ops hold remove PACKAGE' releases one.", err=True)
 
@@ -251,6 +251,7 @@ def _summary(hold: PackageException) -> dict[str, Any]:
         "reason": hold.reason,
         "created": hold.created_at,
         "ends": row["ends"],
+        "id": hold.id,
     }
 
 

@@ -17,7 +17,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, moment, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, in_order, is_piped, moment, show, show_one
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
@@ -41,6 +41,7 @@ COLUMNS: dict[str, Column] = {
     "when": ("created_at", age),
     "result": Note("reason"),
 }
+PIPED = in_order(COLUMNS, "order", "target", "host", "state", "result", "when")
 #: ``nanny-ops snapshot prune`` places prunes, many with one request, and a maintenance places drains.
 PLACEABLE = [kind for kind in get_args(Kind) if kind not in ("prune", "drain")]
 OrderId = Annotated[str, id_argument("ORDER", "orders")]
@@ -130,8 +131,9 @@ def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation]
     if rows and not as_json:
         places = Places(client, [row["target"] for row in rows])
         rows = [{**row, **places.of(row), "state": row["outcome"] or row["status"]} for row in rows]
-        rows = [row | {"reason": f"Dry run: {row['reason']}"} if _is_dry_run(row) else row for row in rows]
-    show(rows, COLUMNS, as_json=as_json)
+        if not is_piped():
+            rows = [row | {"reason": f"Dry run: {row['reason']}"} if _is_dry_run(row) else row for row in rows]
+    show(rows, COLUMNS, as_json=as_json, piped=PIPED)
 
 
 def _is_dry_run(row: dict[str, Any]) -> bool:

@@ -10,7 +10,18 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.short_id import id_argument
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, moment, print_lines, show, show_one
+from nanny_ops.cli.terminal.table import (
+    AsJson,
+    Column,
+    Extra,
+    Limit,
+    age,
+    is_piped,
+    moment,
+    print_lines,
+    show,
+    show_one,
+)
 from nanny_ops.client import Client
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.logic.progress import Meter, planned
@@ -100,12 +111,22 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
         print()
         rows = [{**asdict(target), "where": display_name(target), "state": _state(target)} for target in batch.targets]
         show(rows, TARGETS, as_json=False, title="Targets" if batch.dry else "Orders")
-    if left := [{**asdict(target), "where": display_name(target)} for target in batch.skipped if not target.kept_by]:
+    listed, line = split_skipped(batch.skipped)
+    if listed:
         print()
+        left = [{**asdict(target), "where": display_name(target)} for target in listed]
         show(left, SKIPPED, as_json=False, title="Left out")
-    if line := kept_by.line((target.name, target.kept_by) for target in batch.skipped if target.kept_by):
+    if line:
         print()
         print_lines([line])
+
+
+def split_skipped(skipped: list[Skipped]) -> tuple[list[Skipped], str]:
+    """Return the skipped targets that get a row, and the line that names the others, which are left alone."""
+    if is_piped():
+        return skipped, ""
+    line = kept_by.line((target.name, target.kept_by) for target in skipped if target.kept_by)
+    return [target for target in skipped if not target.kept_by], line
 
 
 def follow_batch(client: Client, batch: PatchBatch, *, as_json: bool) -> None:

@@ -18,7 +18,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import BY_NAME, id_argument
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, show
+from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, in_order, is_piped, show
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
@@ -32,6 +32,7 @@ COLUMNS: dict[str, Column] = {
     "created": ("created_at", age),
     "targets": Note(("counts", format_counts)),
 }
+PIPED = in_order(COLUMNS, "rollout", "name", "state", "targets", "created")
 ACTIONS: dict[RolloutAction, str] = {
     "pause": "Pause a rollout; no further order starts.",
     "halt": "Halt a rollout and send its alert, as if a ring had failed.",
@@ -128,10 +129,10 @@ def list_rollouts(
 ) -> None:
     """List rollouts, newest first."""
     # A patch by hand is no rollout to people. Programs of earlier releases look for it here, also by its name.
-    by_hand = "" if as_json or name else "omit"
+    by_hand = "" if as_json or is_piped() or name else "omit"
     with connect() as client:
         found = client.rollouts(limit, state=state, name=name, by_hand=by_hand)
-    show([asdict(rollout) for rollout in found], COLUMNS, as_json=as_json)
+    show([asdict(rollout) for rollout in found], COLUMNS, as_json=as_json, piped=PIPED)
 
 
 @app.command("show")

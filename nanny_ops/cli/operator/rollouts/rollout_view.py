@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts
+from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts, split_skipped
 from nanny_ops.cli.operator.support.choice import FAILING
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import (
@@ -25,7 +25,6 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
-from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Skipped
@@ -246,9 +245,9 @@ def _planned(target: PlannedTarget) -> dict[str, Any]:
 
 
 def _show_skipped(skipped: list[Skipped]) -> None:
-    rows = [{**asdict(target), "where": _target_label(target)} for target in skipped if not target.kept_by]
-    _section("Left out", rows, SKIPPED)
-    if line := kept_by.line((target.name, target.kept_by) for target in skipped if target.kept_by):
+    listed, line = split_skipped(skipped)
+    _section("Left out", [{**asdict(target), "where": _target_label(target)} for target in listed], SKIPPED)
+    if line:
         print_lines([line])
         print()
 

@@ -12,7 +12,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from nanny_ops.cli.operator.windows.window_view import between, period
-from nanny_ops.cli.terminal.table import age, print_lines, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import age, is_piped, print_lines, shortened, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.operation import Outcome
@@ -27,16 +27,23 @@ LEGEND = "* runs   - suppressed, skipped or paused   ! missed, blocked or failed
 def to_row(schedule: Schedule) -> dict[str, Any]:
     """Return a schedule as lists show it."""
     run = schedule.last_run
+    row: dict[str, Any] = {"schedule": schedule.name, "runs": schedule.rhythm or f"in the window {schedule.window}"}
+    if is_piped():
+        row["mode"] = schedule.policy.mode
+        row["state"] = schedule.state
+        row["next run"] = schedule.next and f"{period(schedule.next)} {schedule.time_zone}"
+    else:
+        row["next run"] = ", ".join([_next_start(schedule), *_peculiarities(schedule)])
+    row["last run"] = run and f"{_last_result(run)}, {age(run.start)}"
+    row["patches"] = schedule_words.targets(schedule)
+    return row
+
+
+def _peculiarities(schedule: Schedule) -> list[str]:
     notes = ["dry run"] if schedule.policy.mode != "apply" else []
     if schedule.state != "active":
         notes.append(schedule.state)
-    return {
-        "schedule": schedule.name,
-        "runs": schedule.rhythm or f"in the window {schedule.window}",
-        "next run": _next_start(schedule) + "".join(f", {note}" for note in notes),
-        "last run": run and f"{_last_result(run)}, {age(run.start)}",
-        "patches": schedule_words.targets(schedule),
-    }
+    return notes
 
 
 def _next_start(schedule: Schedule) -> str:
@@ -51,7 +58,9 @@ def _last_result(run: ScheduleRun) -> str:
 
 
 def _result(run: ScheduleRun) -> str:
-    return run.summary.replace(Outcome.PARTIAL, "not all succeeded", 1) if is_partial(run) else run.summary
+    if is_partial(run) and not is_piped():
+        return run.summary.replace(Outcome.PARTIAL, "not all succeeded", 1)
+    return run.summary
 
 
 def is_partial(run: ScheduleRun) -> bool:
@@ -60,15 +69,19 @@ def is_partial(run: ScheduleRun) -> bool:
 
 
 def to_run_row(run: ScheduleRun, headline: str = "") -> dict[str, Any]:
-    """Return a run as lists show it; the ``headline`` of its report takes the place of its result."""
-    return {
+    """Return a run as lists show it; people get the ``headline`` of its report in place of its result."""
+    row = {
         "UTC": between(run.start, run.end),
         "trigger": run.trigger,
-        "state": f"window {run.state}" if run.state in {"open", "closed"} else run.state,
+        "state": run.state,
         "order": run.rollout_id or run.maintenance_id,
-        "result": headline or _result(run),
+        "result": run.summary,
         "reason": run.reason,
     }
+    if is_piped():
+        return row
+    state = f"window {run.state}" if run.state in {"open", "closed"} else run.state
+    return row | {"state": state, "result": headline or _result(run)}
 
 
 def show_preview(schedule: Schedule, verb: str, *, as_json: bool) -> None:
@@ -157,7 +170,7 @@ def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
         "missed runs": schedule.missed or None,
     }
     print_lines([f"{schedule.name}: {schedule_words.time(schedule)}"])
-    show_one(state | schedule_words.settings(schedule), as_json=False, wrap_in_pipe=True)
+    show_one(state | schedule_words.settings(schedule), as_json=False)
     warn(*schedule.warnings or ())
 
 

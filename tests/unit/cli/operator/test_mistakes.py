@@ -102,7 +102,7 @@ def test_a_hold_is_found_by_its_package(run: Run) -> None:
     assert answer(run, "hold show nginx --tag web")["id"] == second
     run("hold remove nginx --where web")
     assert [hold["id"] for hold in answer(run, "hold list")] == [first]
-    assert "exception-" not in run("hold list").output + run("hold remove nginx").output
+    assert "exception-" not in run("hold remove nginx").output
 
 
 def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:

@@ -19,11 +19,11 @@ def test_a_table_into_a_pipe_is_one_line_a_row(capsys: pytest.CaptureFixture[str
     show(ROWS, COLUMNS, as_json=False)
     lines = capsys.readouterr().out.splitlines()
     assert len(lines) == 3
-    assert lines[0].split() == ["guest", "tags", "up", "n"]
+    assert lines[0].split() == ["guest", "tags", "gone", "up", "n"]
     assert "\x1b" not in lines[1]
     assert "[2J[red]" in lines[1]
-    assert lines[1].split()[-3:] == ["a", "yes", "7"]
-    assert lines[2].split() == ["x" * 100, "-", "no", "0"]  # each column keeps its number
+    assert lines[1].split()[-4:] == ["a", "-", "yes", "7"]
+    assert lines[2].split() == ["x" * 100, "-", "-", "no", "0"]  # each column keeps its number
 
 
 def test_json_has_everything(capsys: pytest.CaptureFixture[str]) -> None:
@@ -76,20 +76,19 @@ ORDERS = [{"id": ORDER, "where": "lxc 101", "why": "a kernel " * 20 + "x" * 30, 
 WINDOW: dict[str, Column] = {"order": "id", "where": "where", "lock": "lock", "why": "why", "pool": Extra("pool")}
 
 
-def test_a_long_note_stands_below_its_row_in_a_pipe(capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.usefixtures("window")
+def test_a_long_note_stands_below_its_row_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     show(ORDERS, {"where": "where", "pool": Extra("pool"), "why": Note("why")}, as_json=False)
     lines = capsys.readouterr().out.splitlines()
-    assert lines[:2] == ["where", "lxc 101"]
-    assert max(map(len, lines)) <= 100
+    assert lines[1] == "lxc 101"
+    assert max(map(len, lines)) <= 80
     assert " ".join(lines[2:]).split() == ORDERS[0]["why"].split()
 
 
-def test_a_piped_list_of_ids_keeps_one_line_for_each(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_piped_row_has_its_full_id_and_its_whole_note(capsys: pytest.CaptureFixture[str]) -> None:
     show(ORDERS, {"order": "id", "why": Note("why")}, as_json=False)
     _, line = capsys.readouterr().out.splitlines()
-    assert line.startswith("patch-74d1300f  a kernel")
-    assert line.endswith(" ...")
-    assert len(line) <= 100
+    assert line.split("  ") == [ORDER, ORDERS[0]["why"]]
 
 
 @pytest.fixture

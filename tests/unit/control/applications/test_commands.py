@@ -79,7 +79,7 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fl
     blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
-    assert re.search(rf"110 shop +shop +{APP.rpartition('/')[2]} +pending", outputs[2])
+    assert re.search(rf"110 shop +shop +web +{APP} +pending", outputs[2])
     assert f"New images: {APP}" in outputs[3]
     assert site.runs == {"shop": TWO}
     (added,) = fleet.get("/api/schedules").json()["items"]

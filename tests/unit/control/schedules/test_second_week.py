@@ -259,7 +259,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     assert "still lacks" not in terminal.report()
     assert "Patched since: shop." in terminal.report()
     assert f"(held back: {SUSPECT})" in said("report")
-    assert "shop" not in said("rollout list")
+    assert "shop" not in said("rollout list --wide")
     assert '"shop"' in said("rollout list --json")
     lab.publish_fix()
     assert_all_agree(lab, terminal, SKIPPED)

@@ -50,6 +50,11 @@ def follow(outcome: str, *, as_json: bool = False) -> None:
     patch_batch.follow_batch(cast("Client", Answers(outcome)), BATCH, as_json=as_json)
 
 
+def test_a_guest_that_is_left_alone_keeps_its_row_in_a_pipe(capsys: pytest.CaptureFixture[str]) -> None:
+    patch_batch.show_batch(replace(BATCH, skipped=[replace(BATCH.skipped[0], kept_by="own_tools")]), as_json=False)
+    assert capsys.readouterr().out.splitlines()[-1].split()[:2] == ["101", "db"]
+
+
 def test_piped_follow_prints_each_change_and_then_the_summary(capsys: pytest.CaptureFixture[str]) -> None:
     follow("ok")
     said = capsys.readouterr()

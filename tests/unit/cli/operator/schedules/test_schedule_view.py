@@ -40,12 +40,12 @@ def runs(*options: str) -> str:
 
 @pytest.mark.usefixtures("client")
 def test_a_partial_run_has_the_counts_of_its_report() -> None:
-    assert "  2 rolled back, 3 patched" in runs()
+    assert "  2 rolled back, 3 patched" in runs("--wide")
 
 
 def test_a_partial_run_is_listed_without_its_report_too(client: Any) -> None:
     client.report.side_effect = NotFound("There is no such report.")
-    assert "not all succeeded" in runs()
+    assert "not all succeeded" in runs("--wide")
 
 
 def test_programs_still_read_partial(client: Any) -> None:
