@@ -60,7 +60,7 @@ def losses_of(node: cst.CSTNode) -> Iterator[Change]:
                 if type(getattr(operand, "operator", None)) is not type(operator):
                     yield fixed(operand, isinstance(operator, cst.And))
         case cst.Expr(cst.Call() as call) if CHECK.search(code_of(call.func)):
-            yield Kind.CHECK, call, cst.Name("None"), None
+            yield Kind.CHECK, call, cst.Name("None"), False
 
 
 def swaps_of(node: cst.CSTNode) -> Iterator[Change]:

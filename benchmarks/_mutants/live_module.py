@@ -1,15 +1,36 @@
 """Change the functions of an imported module. No file is written, and each importer sees the change."""
 
 import gc
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from importlib import import_module
 from pathlib import Path
 from types import CodeType, FunctionType
 
-from benchmarks._mutants.mutant import Mutant
+from benchmarks._mutants.mutant import Kind, Mutant
 
-#: The global name of the function that :meth:`LiveModule.watch` calls with each site and its value.
-WATCHER = "_watch_site"
+
+class Watcher:
+    """Collects the sites that are reached, each with its truth."""
+
+    def __init__(self) -> None:
+        """Begin with none."""
+        self.seen: set[tuple[str, bool]] = set()
+
+    def value(self, site: str, value: object) -> object:
+        """Note the value of an expression, and return it."""
+        try:
+            self.seen.add((site, bool(value)))
+        except TypeError:  # a comparison of SQLAlchemy
+            self.seen.update([(site, True), (site, False)])
+        return value
+
+    def check(self, site: str, call: Callable[[], object]) -> None:
+        """Call a check, and note if it raises an exception."""
+        try:
+            call()
+        except Exception:
+            self.seen.add((site, True))
+            raise
 
 
 class LiveModule:
@@ -22,13 +43,14 @@ class LiveModule:
         self.source = Path(self.file).read_text()
         self.functions: list[FunctionType] = []
 
-    def watch(self, mutants: Iterable[Mutant], watcher: object) -> None:
-        """Pass the value of each expression that has a mutant through ``watcher(site, value)``."""
-        setattr(self.module, WATCHER, watcher)
+    def watch(self, mutants: Iterable[Mutant], watcher: Watcher) -> None:
+        """Pass each expression that has a mutant through a watcher."""
+        self.module.mutant_watcher = watcher
         insertions = set()
         for mutant in mutants:
+            call = f"check({mutant.site!r}, lambda: " if mutant.kind == Kind.CHECK else f"value({mutant.site!r}, "
             # Of two expressions with one start, the longer is inserted last, and so opens first.
-            insertions.add((mutant.start, -mutant.end, f"{WATCHER}({mutant.site!r}, ("))
+            insertions.add((mutant.start, -mutant.end, f"mutant_watcher.{call}("))
             insertions.add((mutant.end, mutant.start, "))"))
         source = self.source
         for place, _, text in sorted(insertions, reverse=True):

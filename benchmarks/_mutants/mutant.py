@@ -26,6 +26,7 @@ class Mutant:
     end: int
     replacement: str
     #: The truth that the replacement always has. Only a test that gives the expression the other one can notice it.
+    #: A check is true when it raises an exception.
     fixed: bool | None
     #: The change in words that stay the same when its line moves.
     change: str

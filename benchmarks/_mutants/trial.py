@@ -22,7 +22,7 @@ from benchmarks._mutants import live_module
 from benchmarks._mutants.mutant import Mutant
 
 #: CPU seconds of tests, as first measured, after which a mutant counts as not caught.
-EFFORT = 1.5
+EFFORT = 3.0
 #: A test hangs if it takes this many CPU seconds beyond three times its own, or this many by the clock.
 HANGS_CPU, HANGS_WALL = 2, 90
 PASSED, FAILED, BROKEN = 0, 1, 2
@@ -40,6 +40,8 @@ class Trial:
         self.seconds: dict[pytest.Item, float] = {}
         #: By a test and a file: the sites that it reaches, each with a truth.
         self.reached: dict[pytest.Item, dict[str, set[tuple[str, bool]]]] = {}
+        #: By a file and a function: the tests that have caught one of its mutants.
+        self.catchers: dict[tuple[str, str], set[pytest.Item]] = defaultdict(set)
         #: The tests that have passed in a child without a mutant.
         self.sound: set[pytest.Item] = set()
 
@@ -61,23 +63,15 @@ class Trial:
             os._exit(FAILED)
 
     def _record(self, session: pytest.Session) -> None:
-        seen: set[tuple[str, bool]] = set()
-
-        def watcher(site: str, value: object) -> object:
-            try:
-                seen.add((site, bool(value)))
-            except TypeError:  # a comparison of SQLAlchemy
-                seen.update([(site, True), (site, False)])
-            return value
-
+        watcher = live_module.Watcher()
         for path, module in self.modules.items():
             module.watch([mutant for mutant in self.mutants if mutant.path == path], watcher)
         for item, following in zip(session.items, [*session.items[1:], session], strict=True):
-            seen.clear()
+            watcher.seen.clear()
             began = time.process_time()
             item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
             self.seconds[item] = time.process_time() - began
-            for site, truth in seen.copy():
+            for site, truth in watcher.seen.copy():
                 self.reached.setdefault(item, defaultdict(set))[site.partition(":")[0]].add((site, truth))
         for module in self.modules.values():
             module.restore()
@@ -93,6 +87,8 @@ class Trial:
             rank[item] = self.seconds[item] * (1 + alike[path] + 2 * alike[path, item.path])
             if item.path.name == "test_" + mutant.path.rpartition("/")[2]:
                 rank[item] /= 4
+            if item in self.catchers[mutant.path, mutant.function]:
+                rank[item] /= 4
             alike.update([path, (path, item.path)])
         items.sort(key=rank.get)
         spent = accumulate((self.seconds[item] for item in items), initial=0)
@@ -102,6 +98,7 @@ class Trial:
         while (items := self._candidates(mutant)) and (failed := self._first_failure(items, mutant)):
             if failed in self.sound or not self._first_failure([failed], None):
                 self.sound.add(failed)
+                self.catchers[mutant.path, mutant.function].add(failed)
                 return failed.nodeid
             print(f"Left out, since it fails without a mutant when it is repeated: {failed.nodeid}", flush=True)
             del self.reached[failed]
