@@ -1,7 +1,7 @@
 """The admin of a simulated cluster, who carries out acts and keeps the truth about who is who.
 
 A guest that is restored over itself, or after it was destroyed, is the same guest. One that is restored beside its
-original is a copy, and keeps what restrains the original. Nothing was said of a clone or of a created guest.
+original is a copy, and keeps what was said of the original. Nothing was said of a clone or of a created guest.
 """
 
 import asyncio
@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
+from nanny_ops.errors import ValidationFailed
 from tests.fakes.night.acts import Act, Verb
 from tests.fakes.night.cluster import BACKUPS, TEMPLATE, Client, NightCluster
 from tests.fakes.night.commands import Commands
@@ -61,13 +62,23 @@ class Admin:
             if act.verb in in_proxmox:
                 await stage.spawn("admin", partial(in_proxmox[act.verb], self.cluster.named(act.guest), act)).task
                 self._has_changed |= act.verb is not Verb.BACK_UP
-            elif act.verb is Verb.PATCH:
+            elif act.verb is not Verb.WAIT:
+                await self._command(act)
+        await self._await_reading()
+
+    async def _command(self, act: Act) -> None:
+        """Give a command. The product may refuse one that would leave no guest to patch; nothing was said then."""
+        try:
+            if act.verb is Verb.PATCH:
                 await self._patch(self.cluster.named(act.guest))
             elif act.verb is Verb.RENEW_SCHEDULE:
                 self._renew_schedule()
-            elif act.verb is not Verb.WAIT:
+            else:
                 self._say(act.verb, self.cluster.named(act.guest))
-        await self._await_reading()
+        except ValidationFailed as error:
+            if error.details.get("field") != "select":
+                raise
+            self.cluster.stage.tell(f"the command is refused: {error.message}")
 
     async def _await_reading(self) -> None:
         if self._has_changed:
@@ -98,15 +109,14 @@ class Admin:
 
     def _renew_schedule(self) -> None:
         """Make the schedule anew with the same ticks; a guest that is gone cannot be ticked."""
-        for guest in self.cluster.everyone:
-            exists = self.cluster.has(guest)
-            guest.word.is_unticked &= exists
-            guest.word.is_selected = bool(guest.word.is_selected) and exists
         guests = self.cluster.guests
         self.commands.renew_schedule(
             selected=[vmid for vmid in guests if guests[vmid].word.is_selected],
             unticked=[vmid for vmid in guests if guests[vmid].word.is_unticked],
         )
+        for guest in self.cluster.everyone:
+            if not self.cluster.has(guest):
+                guest.word = replace(guest.word, is_unticked=False, is_selected=False)
 
     def _create(self, model: Inside, act: Act) -> None:
         kind, vmid, node = model.entry.kind, self._vmid(act), self.cluster.stage.random.choice(NODES)
@@ -157,7 +167,7 @@ class Admin:
         cluster.guests.pop(vmid, None)
         if cluster.has(original):
             guest = self._offspring(original, vmid, act.new, backup.disk)
-            guest.word = replace(original.word, is_selected=None if original.word.is_selected is not False else False)
+            guest.word = replace(original.word)
             if guest.word.restrains:
                 guest.news = f"it is a copy of {original.label}"
         else:

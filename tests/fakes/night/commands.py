@@ -17,7 +17,6 @@ from nanny_ops.control.patching.api import exclusion as exclusion_routes
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
-from nanny_ops.errors import NannyError
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.notification import NotificationRequest
@@ -33,7 +32,7 @@ SCHEDULE = "nightly"
 
 @dataclass
 class Commands:
-    """A guest is given by the VMID that it has now."""
+    """A guest is given by the VMID that it has now. A command that is refused raises, and changes nothing."""
 
     plane: Plane
 
@@ -42,7 +41,7 @@ class Commands:
         window = WindowRequest(name="night", cron="0 3 * * *", duration_seconds=careful.NIGHT_SECONDS)
         mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
         self._call(window_service.create, window)
-        self._add_schedule([], [])
+        self._call(schedule_service.create, _schedule([], []))
         self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
@@ -62,22 +61,17 @@ class Commands:
         self._call(schedule_service.change, SCHEDULE, replace(request, all=request.all and part != "select"))
 
     def renew_schedule(self, *, selected: list[int], unticked: list[int]) -> None:
-        self._call(schedule_service.remove, SCHEDULE)
-        self._add_schedule(selected, unticked)
+        def write(tx: Tx) -> None:
+            schedule_service.remove(tx, ADMIN, SCHEDULE, self._now())
+            schedule_service.create(tx, ADMIN, _schedule(selected, unticked), self._now())
+
+        self.plane.database.write_now(write)
 
     def patch(self, name: str, vmid: int) -> None:
-        """Do ``nanny-ops patch GUEST --yes``; a refusal is told in the story."""
+        """Do ``nanny-ops patch GUEST --yes``."""
         request = msgspec.convert(careful.by_hand([name], {"vmids": [vmid]}, {}, reboots=True), RolloutRequest)
-        try:
-            prepared = self._call(rollout_kind.prepare, request)
-            self.plane.database.write_now(lambda tx: rollout_kind.create(tx, prepared, self._now(), None))
-        except NannyError as error:
-            self.plane.stage.tell(f"the patch by hand is refused: {error.message}")
-
-    def _add_schedule(self, selected: list[int], unticked: list[int]) -> None:
-        choice = {"all": not selected, "select": {"vmids": selected}, "exclude": {"vmids": unticked}}
-        schedule = careful.schedule({"name": SCHEDULE, "window": "night", **choice})
-        self._call(schedule_service.create, msgspec.convert(schedule, ScheduleRequest))
+        prepared = self._call(rollout_kind.prepare, request)
+        self.plane.database.write_now(lambda tx: rollout_kind.create(tx, prepared, self._now(), None))
 
     def _id_of(self, vmid: int) -> str:
         def find(tx: Tx) -> str:
@@ -93,3 +87,8 @@ class Commands:
 
     def _now(self) -> datetime:
         return self.plane.stage.plane_time()
+
+
+def _schedule(selected: list[int], unticked: list[int]) -> ScheduleRequest:
+    choice = {"all": not selected, "select": {"vmids": selected}, "exclude": {"vmids": unticked}}
+    return msgspec.convert(careful.schedule({"name": SCHEDULE, "window": "night", **choice}), ScheduleRequest)

@@ -47,8 +47,7 @@ class Word:
     is_excluded: bool = False
     holds: frozenset[str] = frozenset()
     is_unticked: bool = False
-    #: None for the copy of a selected guest, which the schedule may take or leave.
-    is_selected: bool | None = False
+    is_selected: bool = False
 
     @property
     def leaves_alone(self) -> bool:

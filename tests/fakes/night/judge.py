@@ -209,7 +209,7 @@ class Morning:
         installed = self._installed(guest)
         if guest.forbidden or (installed and guest.word.is_unticked):
             yield Verdict.WORD_LOST, f"it got {', '.join(guest.forbidden or installed)}"
-        elif installed and self._selects_by_vmid() and guest.word.is_selected is False:
+        elif installed and self._selects_by_vmid() and not guest.word.is_selected:
             yield self._misplaced(guest), "it is not selected, and was patched"
         if guest.news and not mailbox.on_word(self.before_run, guest):
             yield Verdict.WORD_UNTOLD, guest.news
@@ -228,7 +228,7 @@ class Morning:
         return any(guest.word.is_selected for guest in self.cluster.everyone)
 
     def _is_scheduled(self, guest: Inside) -> bool:
-        return not guest.word.leaves_alone and (bool(guest.word.is_selected) or not self._selects_by_vmid())
+        return not guest.word.leaves_alone and (guest.word.is_selected or not self._selects_by_vmid())
 
     def _aftermath(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self.night == 1:
