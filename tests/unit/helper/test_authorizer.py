@@ -15,23 +15,29 @@ from nanny_ops.machine.interface.frame import SCRIPT_CAP
 from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan
 from nanny_ops.machine.interface.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.interface.verbs import (
+    Job,
     KeySignature,
     PruneJob,
+    RebootJob,
     RollbackJob,
     ScriptJob,
     SignatureCheck,
     VerifySignature,
 )
 from nanny_ops.patch_scripts.assembled import release_script
+from nanny_ops.protocol import prune, rollback
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.prune import Doomed
+from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import MAX_SECONDS
 from nanny_ops.protocol.signature import encode
 from nanny_ops.protocol.updater import UpdaterPlan
 from tests.support.steps import CONTAINER, step
+
+pytestmark = pytest.mark.safeguard
 
 SCRIPT = b"#!/bin/sh\n# nanny-ops: dry-run\n"
 KEYS = [encode(bytes([number]) * 32) for number in (1, 2, 3)]
@@ -424,3 +430,72 @@ def test_only_the_policy_adds_folders(tmp_path: Path) -> None:
     widened = replace(step("cat /srv/data/x"), folders=("/srv/data",))
     assert make(tmp_path, "folders = ['/opt/app']\n").authorize_step(widened).folders == ("/opt/app",)
     assert make(tmp_path, "# all patches").authorize_step(widened).folders == ()
+
+
+GO_BACK = RollbackJob(
+    job_id="r", vmid=101, snapshot="nanny-1", operation_id="op-1", timeout_seconds=rollback.MAX_TIMEOUT
+)
+OURS = Doomed(name="nanny-1", operation_id="op-1")
+REMOVE = PruneJob(job_id="p", vmid=101, snapshots=[OURS] * prune.MAX_SNAPSHOTS, timeout_seconds=prune.MAX_TIMEOUT)
+WITH_UPDATERS = replace(APPLY, vmid=101, plan=Plan(), updaters=UpdaterPlan(run=True))
+ON_CLONE = Plan(rehearse=True, clone_only=True)
+PRE_HOOK = HookScript(stage="pre", script_id="s-1", script=SCRIPT, sha256=JOB.sha256, signatures=JOB.signatures)
+NEXT_RELEASE = replace(
+    APPLY,
+    vmid=101,
+    script=release_script(),
+    sha256=hashlib.sha256(release_script()).hexdigest(),
+    plan=Plan(release_upgrade=ReleaseUpgrade()),
+)
+WIDE = (
+    f'operations = ["patch", "prune", "rollback", "reboot", "{RELEASE_UPGRADE}"]\nupdaters = true\nrehearsals = true\n'
+)
+
+
+@pytest.mark.parametrize("limit", ["read_only = [101]", 'targets = ["host"]', 'times = ["sat"]'])
+@pytest.mark.parametrize("job", [GO_BACK, REMOVE, WITH_UPDATERS, NEXT_RELEASE])
+def test_each_change_of_a_guest_obeys_the_targets_and_times(tmp_path: Path, job: Job, limit: str) -> None:
+    make(tmp_path, WIDE + "targets = [101]").authorize(job)
+    assert "local policy" in refused(make(tmp_path, WIDE + limit), job)[1]
+
+
+def test_a_host_that_is_read_only_is_not_rebooted(tmp_path: Path) -> None:
+    job = RebootJob(job_id="r", vmid=None, reason="", timeout_seconds=300)
+    assert "target host" in refused(make(tmp_path, WIDE + 'read_only = ["host"]'), job)[1]
+
+
+@pytest.mark.parametrize(
+    ("job", "change"),
+    [
+        (GO_BACK, {"snapshot": "mine"}),
+        (GO_BACK, {"operation_id": ""}),
+        (GO_BACK, {"timeout_seconds": rollback.MAX_TIMEOUT + 1}),
+        (REMOVE, {"snapshots": [OURS, replace(OURS, name="mine")]}),
+        (REMOVE, {"snapshots": [replace(OURS, operation_id="")]}),
+        (REMOVE, {"snapshots": [OURS, *REMOVE.snapshots]}),
+        (REMOVE, {"timeout_seconds": prune.MAX_TIMEOUT + 1}),
+        (WITH_UPDATERS, {"plan": None}),
+        (WITH_UPDATERS, {"plan": ON_CLONE}),
+        (WITH_UPDATERS, {"dry_run": True, "argv": ["--dry-run"]}),
+        (NEXT_RELEASE, {"updaters": UpdaterPlan(run=True)}),
+        (NEXT_RELEASE, {"plan": replace(ON_CLONE, release_upgrade=ReleaseUpgrade())}),
+        (replace(APPLY, vmid=101, plan=ON_CLONE), {"plan": replace(ON_CLONE, hooks=[PRE_HOOK])}),
+        (replace(APPLY, vmid=101, images=ImagePlan()), {"images": ImagePlan(update=True)}),
+    ],
+)
+def test_an_allowed_job_is_refused_for_one_wrong_field(tmp_path: Path, job: Job, change: dict[str, Any]) -> None:
+    authorizer = make(tmp_path, WIDE)
+    authorizer.authorize(job)
+    assert refused(authorizer, replace(job, **change))[0] == "refused"
+
+
+def test_a_hook_must_be_among_the_listed_scripts(tmp_path: Path) -> None:
+    other = replace(PRE_HOOK, script=b"", sha256=hashlib.sha256(b"").hexdigest())
+    authorizer = make(tmp_path, f'scripts = ["{JOB.sha256}"]')
+    assert other.sha256 in refused(authorizer, replace(APPLY, plan=Plan(hooks=[other])))[1]
+
+
+def test_a_dry_run_starts_no_guest_outside_the_times(tmp_path: Path) -> None:
+    authorizer = make(tmp_path, 'times = ["sat"]')
+    authorizer.authorize(replace(JOB, vmid=101, plan=Plan()))
+    assert "no guest is started" in refused(authorizer, replace(JOB, vmid=101, plan=Plan(start_stopped=True)))[1]

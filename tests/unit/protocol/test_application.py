@@ -7,6 +7,8 @@ import pytest
 from nanny_ops.protocol.application import Applications, ImageDigest, ImagePlan, OutsideData, Project, Service
 from nanny_ops.protocol.patch_report import PatchReport, restored
 
+pytestmark = pytest.mark.safeguard
+
 OLD, NEW = "sha256:" + "1" * 64, "sha256:" + "2" * 64
 WEB = Service(name="web", image="nginx:latest", digests=[OLD])
 SHOP = Project(name="shop", services=[WEB])
@@ -38,3 +40,15 @@ def test_choose_gives_the_digest_or_the_reason_to_leave(
 def test_a_stored_report_keeps_its_applications() -> None:
     report = PatchReport(applications=Applications(projects=[ON_NFS]))
     assert restored(asdict(report)) == report
+
+
+def test_a_service_is_left_for_its_own_label_or_fault() -> None:
+    assert ImagePlan().choose(SHOP, replace(WEB, opt_out="label")).why == "label"
+    assert ImagePlan().choose(SHOP, replace(WEB, why="pinned")).why == "pinned"
+
+
+def test_a_digest_and_a_suspect_count_only_for_their_image_and_version() -> None:
+    others = [ImageDigest(image="redis:latest", digest=NEW)]
+    assert ImagePlan(digests=others, others="untested").choose(SHOP, WEB).why == "untested"
+    suspects = [*others, ImageDigest(image="nginx:latest", digest=OLD)]
+    assert ImagePlan(digests=GIVEN, suspects=suspects).choose(SHOP, WEB) == ("", NEW)

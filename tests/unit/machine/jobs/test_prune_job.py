@@ -12,9 +12,13 @@ from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.prune import Doomed
-from nanny_ops.protocol.snapshot import description
+from nanny_ops.protocol.snapshot import backup_name, backup_note, description
 from tests.fakes.guest_node import NODE, GuestNode
+from tests.unit.machine.procedure.stage import FakeTarget, ended
+from tests.unit.machine.procedure.test_backups import NO_NOTE, OURS, THEIRS, BackupNode, record
 from tests.unit.machine.proxmox.recorded import Time
+
+pytestmark = pytest.mark.safeguard
 
 ACCESS = access.JobAccess(access=ProxmoxAccess(url="https://x:8006", token="a@b!c=d"), node=NODE)
 
@@ -148,3 +152,47 @@ def test_prune_stops_at_its_timeout_and_needs_api_access(bench: Bench) -> None:
     access.write(bench.folder / "jobs", None)
     (bench.directory / job_store.PARTIAL).unlink()
     assert bench.run("nanny-2")[0] == "no_proxmox"
+
+
+def prune(bench: Bench, doomed: Doomed, **more: Any) -> str:
+    job = PruneJob(job_id="prune-1", vmid=101, snapshots=[doomed], timeout_seconds=600)
+    bench.directory.mkdir()
+    (removal,) = PruneRun(bench.directory, job, lambda _: bench.node, bench.time.pace, **more).execute().removals
+    return removal.outcome
+
+
+@pytest.mark.parametrize(
+    ("backup", "is_recorded", "outcome"),
+    [
+        (OURS, False, "removed"),
+        (NO_NOTE, True, "removed"),
+        (NO_NOTE, False, "refused"),
+        (THEIRS, True, "refused"),
+        ({"notes": backup_note("patch-2")}, False, "refused"),
+        (OURS | {"vmid": 102}, True, "gone"),
+        (OURS | {"subtype": "qemu"}, True, "gone"),
+    ],
+)
+def test_a_backup_is_removed_only_if_that_patch_made_it(
+    tmp_path: Path, backup: dict, is_recorded: bool, outcome: str
+) -> None:
+    node = BackupNode()
+    node.add(backup)
+    if is_recorded:
+        record(tmp_path, "store:0")
+    doomed = Doomed(name=backup_name("store:0"), operation_id="patch-1", volume="store:0")
+    assert prune(Bench(tmp_path, node), doomed) == outcome
+    assert [entry["protected"] for entry in node.backups] == ([] if outcome == "removed" else [1])
+
+
+def test_a_storage_that_is_not_for_backups_is_not_touched(bench: Bench) -> None:
+    assert prune(bench, Doomed(name="nanny-1", operation_id="patch-1", volume="fast:101/disk.raw")) == "failed"
+    assert [path for _, path in bench.node.calls if "/fast/" in path] == []
+
+
+@pytest.mark.parametrize(("name", "are_removed"), [("nanny-1", True), ("nanny-9", True), ("nanny-3", False)])
+def test_replaced_images_stay_as_long_as_their_snapshot(bench: Bench, name: str, are_removed: bool) -> None:
+    target, commands, image = FakeTarget(bench.node), [], "sha256:" + "1" * 64
+    target.one = lambda argv: commands.append(argv) or ended(0)
+    prune(bench, Doomed(name=name, operation_id="patch-1", images=[image]), inside=lambda: target)
+    assert any(image in argv for argv in commands) is are_removed

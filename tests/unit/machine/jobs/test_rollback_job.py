@@ -10,11 +10,14 @@ from nanny_ops.machine.jobs.rollback_job import RollbackRun
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.snapshot_record import Record, Records
 from nanny_ops.protocol.snapshot import description
 from nanny_ops.protocol.text.clock import now
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.jobs.test_prune_job import ACCESS
 from tests.unit.machine.proxmox.recorded import Time
+
+pytestmark = pytest.mark.safeguard
 
 
 class Killed(BaseException):
@@ -31,10 +34,10 @@ class Bench:
         (self.jobs / "r").mkdir(parents=True)
         access.write(self.jobs, ACCESS)
 
-    def run(self, name: str = "nanny-1") -> tuple[str, str]:
+    def run(self, name: str = "nanny-1", busy: str = "") -> tuple[str, str]:
         job = RollbackJob(job_id="r", vmid=101, snapshot=name, operation_id="patch-1", timeout_seconds=600)
         directory = job_store.directory_of(self.jobs, "r")
-        result = RollbackRun(directory, job, Journal(directory, now), lambda _: self.node, Time().pace).execute()
+        result = RollbackRun(directory, job, Journal(directory, now), lambda _: self.node, Time().pace).execute(busy)
         return result.outcome, result.reason
 
     @property
@@ -111,3 +114,34 @@ def test_the_next_supervisor_follows_the_task_and_starts_the_guest(tmp_path: Pat
         bench.run()
     assert bench.to_start == [101]
     assert (bench.run()[0], bench.changes, bench.node.running) == ("ok", ["rollback", "start"], True)
+
+
+def test_no_rollback_begins_while_another_job_has_the_guest(tmp_path: Path) -> None:
+    bench = Bench(tmp_path)
+    assert bench.run(busy="op-1 is at work on guest 101.")[0] == "blocked"
+    assert bench.changes == []
+
+
+def test_no_rollback_begins_without_access_to_the_api(tmp_path: Path) -> None:
+    bench = Bench(tmp_path)
+    access.write(bench.jobs, None)
+    assert bench.run()[0] == "no_proxmox"
+
+
+@pytest.mark.parametrize(("maker", "outcome"), [("patch-1", "ok"), ("patch-2", "refused")])
+def test_a_snapshot_without_our_description_needs_the_record_of_that_patch(
+    tmp_path: Path, maker: str, outcome: str
+) -> None:
+    bench = Bench(tmp_path)
+    Records(bench.jobs).add(Record(vmid=101, name="nanny-2", job_id=maker, made=5))
+    assert bench.run("nanny-2")[0] == outcome
+
+
+@pytest.mark.parametrize(("rolled_back", "outcome"), [(None, "unknown"), (True, "ok")])
+def test_a_rollback_that_may_have_been_sent_is_not_sent_again(
+    tmp_path: Path, rolled_back: bool | None, outcome: str
+) -> None:
+    bench = Bench(tmp_path, running=False)
+    Journal(bench.jobs / "r", now).note(guest_ran=True, rolled_back=rolled_back)
+    assert bench.run()[0] == outcome
+    assert bench.changes == ["start"]

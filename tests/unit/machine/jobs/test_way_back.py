@@ -286,7 +286,6 @@ def test_a_guest_that_moves_before_the_rollback_of_its_patch_is_not_called_uncha
     assert "nanny-ops snapshot rollback nanny-1" in failure_of(node.patch(SHARED), StepEnd.BROKEN_AND_MOVED)
 
 
-@pytest.mark.process
 def test_the_removal_of_a_held_snapshot_is_put_off(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     zfs = Zfs(node.folder / "bin", monkeypatch)
     zfs.snapshot("rpool/data/subvol-102-disk-0", HELD, at=0)
@@ -377,3 +376,25 @@ def test_the_lock_of_our_failed_removal_goes_although_another_snapshot_is_unfini
     node.guests[ON_ZFS].behaviour.held_snapshots.add(HELD)
     assert node.prune(ON_ZFS).removals[0].outcome == "failed"
     assert node.guests[ON_ZFS].lock == ""
+
+
+@pytest.mark.parametrize(
+    ("lock", "start", "is_mounted"), [("mounted", False, False), ("mounted", True, True), ("backup", True, False)]
+)
+def test_a_rollback_leaves_the_lock_of_a_person_or_a_backup(
+    node: Node, monkeypatch: pytest.MonkeyPatch, lock: str, start: bool, is_mounted: bool
+) -> None:
+    monkeypatch.setattr("os.path.ismount", lambda _path: is_mounted)
+    node.pve.stop(SHARED)
+    node.pve.state.update(SHARED, lock=lock)
+    assert node.order_rollback(SHARED, start=start).outcome == "blocked"
+    assert node.guests[SHARED].lock == lock
+
+
+def test_a_guest_on_zfs_is_not_stopped_for_a_rollback_past_a_newer_snapshot(node: Node) -> None:
+    node.pve.time += 60
+    node.pve.snapshot(ON_ZFS, "mine")
+    result = node.order_rollback(ON_ZFS)
+    assert result.outcome == "refused"
+    assert "mine came after" in result.reason
+    assert node.rollbacks == 0

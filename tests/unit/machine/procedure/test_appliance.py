@@ -16,6 +16,8 @@ from nanny_ops.protocol.operation import Outcome
 from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.stage import Play, ended
 
+pytestmark = pytest.mark.safeguard
+
 
 def on_truenas(folder: Path, script: bytes) -> tuple[Play, Workflow]:
     play = Play(folder, Plan(protect="prefer-snapshot"))
@@ -66,3 +68,11 @@ def test_a_dry_run_skips_a_guest_that_its_script_refuses_but_no_host(tmp_path: P
     done = run(["sh", str(tmp_path / "apt.sh"), "--dry-run"], timeout=TIME_LIMIT, env=environment)
     play = Play(tmp_path, dry_run=True, host=host, script=lambda: RunResult(Outcome.SCRIPT_FAILED, "", done))
     assert play.workflow().run_plain(seal="", began="").end is end
+
+
+@pytest.mark.parametrize(("output", "host"), [("\n", False), ("truenas\n", True)])
+def test_neither_an_ordinary_guest_nor_a_host_is_left_as_an_appliance(tmp_path: Path, output: str, host: bool) -> None:
+    context = Play(tmp_path, host=host).context()
+    context.job = replace(context.job, script=shipped.content("apt"))
+    appliance.refuse(context, output)
+    assert not context.journal.facts.appliance

@@ -15,6 +15,8 @@ from nanny_ops.protocol.operation import Outcome
 from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.stage import Play, ended
 
+pytestmark = pytest.mark.safeguard
+
 BLOCKS = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/a 8154588 2100000 5618776 28% /\n"
 INODES = "Filesystem Inodes IUsed IFree IUse% Mounted on\n/dev/a 524288 100000 424288 20% /\n"
 MOUNTS = "/dev/a / ext4 rw,relatime 0 0\n"
@@ -105,3 +107,11 @@ def test_space_check_fails_on_a_frozen_target_and_skips_without_df(tmp_path: Pat
     play.target.one = lambda argv: ended(127, b"")  # type: ignore[method-assign]
     with pytest.raises(Skip, match="is unknown"):
         disk_space.check_space(play.context())
+
+
+@pytest.mark.parametrize(("unit", "least"), [("blocks", disk_space.MIN_MIB * 1024), ("inodes", disk_space.MIN_INODES)])
+def test_the_least_room_is_enough_and_less_is_not(tmp_path: Path, unit: str, least: int) -> None:
+    look(tmp_path / "enough", **{unit: f"/dev/v 999999 9 {least} 99% /var\n"}, mounts="cut off\n")
+    with pytest.raises(StepFailed, match="/var has") as caught:
+        look(tmp_path / "less", **{unit: f"/dev/v 999999 9 {least - 1} 99% /var\n"})
+    assert "kernels" not in caught.value.problem.reason

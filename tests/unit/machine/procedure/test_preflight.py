@@ -9,9 +9,12 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space, preflight
 from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox import ha
 from nanny_ops.protocol.operation import Outcome
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import DF, Play
+
+pytestmark = pytest.mark.safeguard
 
 
 def test_a_lock_is_waited_for_within_bounds(tmp_path: Path) -> None:
@@ -88,3 +91,46 @@ def test_a_quorum_that_the_token_may_not_read_is_called_unknown(tmp_path: Path) 
     play.node.before = forbid
     with pytest.raises(Skip, match="quorum is unknown"):
         preflight.check(play.context())
+
+
+@pytest.mark.parametrize("obstacle", [{"lock": "backup"}, {"quorate": False}])
+@pytest.mark.parametrize(
+    ("running", "start_stopped", "outcome"),
+    [(False, True, Outcome.BLOCKED), (True, True, Outcome.OK), (False, False, Outcome.TARGET_STOPPED)],
+)
+def test_a_dry_run_is_blocked_only_if_it_has_to_start_its_guest(
+    tmp_path: Path, obstacle: dict, running: bool, start_stopped: bool, outcome: Outcome
+) -> None:
+    play = Play(tmp_path, Plan(start_stopped=start_stopped), GuestNode(running=running, **obstacle), dry_run=True)
+    assert play.workflow().run().outcome is outcome
+    assert {method for method, _ in play.node.calls} == {"GET"}
+
+
+def test_a_dry_run_of_a_host_needs_no_quorum(tmp_path: Path) -> None:
+    with pytest.raises(Skip):
+        preflight.check(Play(tmp_path, node=GuestNode(quorate=False), host=True, dry_run=True).context())
+
+
+@pytest.mark.parametrize(("state", "seconds"), [("error", 0), ("migrate", ha.ROUNDS)])
+def test_ha_is_waited_for_only_while_it_is_at_work(tmp_path: Path, state: str, seconds: float) -> None:
+    play = Play(tmp_path, Plan(protect="prefer-snapshot"), GuestNode(ha=state))
+    with pytest.raises(StepFailed, match="could not be rolled back"):
+        preflight.check(play.context())
+    assert sum(play.time.slept) == seconds
+
+
+@pytest.mark.parametrize(
+    "state",
+    [
+        {"lock": "backup"},
+        {"quorate": False},
+        {"ha": "error"},
+        {"can_snapshot": False},
+        {"takes": {"vzsnapshot": 4000}},
+        {"faults": {"vzsnapshot": "storage 'fast' is not online"}},
+    ],
+)
+def test_a_refused_patch_says_once_that_nothing_was_changed(tmp_path: Path, state: dict) -> None:
+    play = Play(tmp_path, Plan(protect="require-snapshot"), GuestNode(**state))
+    assert play.workflow().run().reason.lower().count("nothing was changed") == 1
+    assert play.scripts_run == 0

@@ -12,12 +12,13 @@ from nanny_ops.machine.procedure import probe, protection, rollback
 from nanny_ops.machine.procedure.applications.update import RECREATE
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.guest_node import GuestNode
 from tests.unit.lab.pve.test_snapshot_failures import SHORT
 from tests.unit.machine.jobs.test_way_back import ON_THIN, Node, failure_of
-from tests.unit.machine.procedure.stage import UNIT, Play
+from tests.unit.machine.procedure.stage import UNIT, Play, ended
 
 pytestmark = pytest.mark.safeguard
 
@@ -180,3 +181,39 @@ def test_a_broken_guest_on_a_short_thin_pool_is_not_rolled_back(tmp_path: Path, 
         node.pve.stop(ON_THIN)
     assert "metadata" in failure_of(node.patch(ON_THIN))
     assert node.rollbacks == 0
+
+
+def test_a_backup_is_no_snapshot_to_roll_back_to(tmp_path: Path) -> None:
+    play = Play(tmp_path, replace(PLAN, protect="require-backup", backup_storage="store"))
+    play.target.works_with = ("1",)
+    assert play.workflow().run().outcome is Outcome.UNHEALTHY
+
+
+@pytest.mark.parametrize("outcome", [Outcome.CANCELLED, Outcome.TARGET_LOST])
+def test_a_script_that_was_cut_off_is_not_rolled_back(tmp_path: Path, outcome: Outcome) -> None:
+    play = Play(tmp_path, PLAN)
+    play.script = lambda: play.node.disk.update(app="half") or RunResult(outcome, "It was cut off.", ended(None))
+    assert play.workflow().run().outcome is outcome
+    assert changes(play) == []
+
+
+@pytest.mark.parametrize(
+    ("state", "snapshot"),
+    [
+        ({"quorate": False}, {}),
+        ({"lock": "backup"}, {}),
+        ({"lock": "rollback"}, {}),
+        ({"ha": "freeze"}, {}),
+        ({"ha": "started", "ha_mode": "old timestamp - dead?"}, {}),
+        ({"conf": {"hookscript": "store:snippets/gone.sh"}}, {}),
+        ({}, {"snapstate": "prepare"}),
+    ],
+    ids=str,
+)
+def test_a_guest_is_not_stopped_for_a_rollback_that_would_fail(tmp_path: Path, state: dict, snapshot: dict) -> None:
+    play = Play(tmp_path, PLAN)
+    context = replace(prepared(play), root=play.node)
+    vars(play.node).update(state)
+    play.node.snapshots[context.journal.facts.snapshot] |= snapshot
+    failure_of(context)
+    assert changes(play) == []

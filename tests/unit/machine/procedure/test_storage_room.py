@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnreachable
+from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnreachable, SnapshotImpossible
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure import disk_space
+from nanny_ops.machine.procedure import disk_space, protection_check
 from nanny_ops.machine.proxmox import snapshot, thin_pool
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -17,6 +17,8 @@ from nanny_ops.protocol.pve.protection import system_storages
 from tests.fakes.guest_node import GuestNode
 from tests.recorded.thin_pool import STATUS, THIN_POOLS
 from tests.unit.machine.procedure.stage import Play, ended
+
+pytestmark = pytest.mark.safeguard
 
 MIB, GIB = 1 << 20, 1 << 30
 PREFER = Plan(protect="prefer-snapshot")
@@ -224,3 +226,26 @@ def test_an_update_writes_to_the_system_disks_only() -> None:
 def test_a_device_with_a_colon_in_its_path_is_on_no_storage() -> None:
     conf = {"scsi0": "a:1", "scsi1": "/dev/disk/by-id/usb-WD_Elements_575836-0:0,size=4T"}
     assert snapshot.storages_of(Guest("pve1", "qemu", 101), conf) == ["a"]
+
+
+@pytest.mark.parametrize("pool", [{"used": 410 * GIB}, {"used": GIB, "metadata_used": 900 * MIB}])
+def test_a_pool_above_the_threshold_allows_neither_patch_nor_rollback(
+    tmp_path: Path, lvm_conf: dict[str, int], pool: dict[str, int]
+) -> None:
+    lvm_conf["threshold"] = 80
+    node = ThinNode(pool=ROOMY | pool, group_free=99 * GIB)
+    assert end_of(Play(tmp_path, PREFER, node)) == StepEnd.NO_WAY_BACK
+    assert "above 80 %" in thin_pool.rollback_obstacle(node, GUEST)
+
+
+def test_the_pool_is_checked_again_just_before_the_snapshot(tmp_path: Path) -> None:
+    context = Play(tmp_path, PREFER, ThinNode(pool=ROOMY | {"metadata_used": GIB - 10 * MIB})).context()
+    with pytest.raises(SnapshotImpossible, match="metadata"):
+        protection_check.before_snapshot(context, context.pve)
+
+
+@pytest.mark.parametrize(("plan", "end"), [(PREFER, StepEnd.NODE_NOT_READY), (Plan(), "")])
+def test_a_pool_that_lvm_does_not_list_stops_only_a_patch_that_needs_a_way_back(
+    tmp_path: Path, plan: Plan, end: str
+) -> None:
+    assert end_of(Play(tmp_path, plan, ThinNode(pool=ROOMY | {"lv": "other"}))) == end

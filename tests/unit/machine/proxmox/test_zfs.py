@@ -14,7 +14,7 @@ from nanny_ops.protocol.order import REASON_CAP
 from tests.fakes.zfs import Zfs
 from tests.unit.machine.proxmox.recorded import Recorded
 
-pytestmark = pytest.mark.process
+pytestmark = pytest.mark.safeguard
 
 DAY = 86_400
 POOL = {"storage": "tank", "type": "zfspool", "pool": "rpool/data"}

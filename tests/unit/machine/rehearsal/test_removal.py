@@ -125,6 +125,7 @@ def test_a_foreign_guest_on_the_reused_id_survives(tmp_path: Path, moment: str, 
     assert node.original.snapshots == {}
 
 
+@pytest.mark.safeguard
 def test_proxmox_refuses_to_destroy_a_guest_that_takes_the_id_at_the_last_moment(tmp_path: Path) -> None:
     node, taken = RehearsalNode(tmp_path), list[Guest]()
 
@@ -138,6 +139,7 @@ def test_proxmox_refuses_to_destroy_a_guest_that_takes_the_id_at_the_last_moment
     assert node.leftovers() == taken != []
 
 
+@pytest.mark.safeguard
 def test_an_id_is_not_used_if_a_guest_or_a_loose_volume_has_it(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     first, second, third, *_ = vmids_of("pve1")
@@ -169,6 +171,7 @@ def test_a_clone_is_destroyed_under_the_name_that_it_was_made_with(tmp_path: Pat
     assert (names, node.leftovers()) == (["nanny-rehearsal-101"], [])
 
 
+@pytest.mark.safeguard
 def test_an_empty_locked_guest_is_reported_and_not_destroyed(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     node.die_at(lambda _at, name: name == "task vzclone")
@@ -178,6 +181,7 @@ def test_an_empty_locked_guest_is_reported_and_not_destroyed(tmp_path: Path) -> 
     assert (node.others(), node.original.lock) == ([clone], "")
 
 
+@pytest.mark.safeguard
 def test_a_clone_that_cannot_be_removed_is_reported_and_no_second_one_is_made(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     node.at_moment = lambda name: node.state.pools[CLONE_POOL].vmids.clear() if name == "step clone-remove" else None
@@ -204,9 +208,53 @@ def test_one_remover_is_launched_while_a_clone_is_recorded(tmp_path: Path, monke
         assert (pending_clone.resume(folder), launched.call_count) == ("", 1)
 
 
+@pytest.mark.safeguard
 def test_the_remover_leaves_the_clone_of_a_running_job_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node = RehearsalNode(tmp_path)
     monkeypatch.setattr(pending_clone, "RETRY_SECONDS", -1)
     monkeypatch.setattr(target_lock, "TRIES", 1)
     node.at_moment = lambda name: node.run_remover() if name == "step clone-reboot" else None
     assert node.run().outcome == "ok"
+
+
+@pytest.mark.safeguard
+def test_the_backups_of_an_earlier_guest_with_the_id_of_a_half_made_clone_stay(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.die_at(lambda _at, name: name == "task vzclone")
+    (clone,) = node.others()
+    backup = Volume(f"thin:backup/vzdump-lxc-{clone.vmid}.tar.zst", "backup", "tar.zst", 1, 0, clone.vmid)
+    node.state.storages["thin"].volumes.setdefault("pve1", []).append(backup)
+    node.run_remover()
+    assert node.leftovers() == [backup]
+
+
+@pytest.mark.parametrize(
+    ("moment", "conf", "stays"),
+    [
+        ("task vzdestroy", {"lock": "destroyed"}, False),
+        ("task vzdestroy", {"lock": "create"}, True),
+        ("step clone-boot", {"lock": "destroyed"}, True),
+    ],
+)
+@pytest.mark.safeguard
+def test_an_empty_guest_is_destroyed_only_if_our_task_has_emptied_it(
+    tmp_path: Path, moment: str, conf: dict, stays: bool
+) -> None:
+    node = RehearsalNode(tmp_path)
+    node.die_at(lambda _at, name: name == moment)
+    node.others()[0].conf = dict(conf)
+    node.supervise()
+    assert bool(node.others()) is stays
+
+
+@pytest.mark.safeguard
+def test_a_guest_that_has_taken_the_id_of_the_original_is_not_changed(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.die_at(lambda _at, name: name == "task vzclone")
+    node.state.destroy(VMID)
+    other = draft(VMID, "lxc", "pve1", "other", storage="thin")
+    node.state.create(other)
+    conf = dict(other.conf)
+    node.run_remover()
+    assert other.conf == conf
+    assert node.running() == {}

@@ -183,3 +183,47 @@ def test_a_read_only_target_gets_dry_runs_and_investigations(tmp_path: Path) -> 
 def test_no_operation_changes_a_guest_that_is_read_only_or_not_listed(operation: str) -> None:
     policy = Policy(operations=frozenset({operation}), targets=frozenset({"101", "102"}), read_only=frozenset({"102"}))
     assert [vmid for vmid in ("101", "102", "103") if not policy.refuses_operation(operation, vmid)] == ["101"]
+
+
+@pytest.mark.parametrize(
+    ("text", "operation", "is_allowed"),
+    [
+        ("", "rollback", True),
+        ("ordered_rollbacks = false", "rollback", False),
+        ('modes = ["dry-run"]', "rollback", False),
+        ('modes = ["apply"]', "rollback", True),
+        ('operations = ["reboot"]', "rollback", False),
+        ("scripts = []", "rollback", False),
+        ('signatures = "offline"', "rollback", False),
+        ("threshold = 2", "rollback", False),
+        ('threshold = 2\noperations = ["rollback"]', "rollback", True),
+        ("", "prune", False),
+        ("", RELEASE_UPGRADE, False),
+        (f'operations = ["{RELEASE_UPGRADE}"]\nmodes = ["dry-run"]', RELEASE_UPGRADE, False),
+        (f'operations = ["{RELEASE_UPGRADE}"]\nmodes = ["apply"]', RELEASE_UPGRADE, True),
+        ("scripts = []", "readiness", True),
+        ('operations = ["readiness"]', "readiness", True),
+        ('operations = ["reboot"]', "readiness", False),
+    ],
+)
+def test_an_operation_needs_its_permission(tmp_path: Path, text: str, operation: str, is_allowed: bool) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text(text)
+    assert (load(str(file)).refuses_operation(operation, "101") == "") is is_allowed
+
+
+def test_no_policy_allows_a_release_upgrade_or_an_updater_on_the_host() -> None:
+    policy = Policy(operations=frozenset({RELEASE_UPGRADE}), updaters=True)
+    assert policy.refuses_operation(RELEASE_UPGRADE, "host")
+    assert policy.refuses_updaters("host")
+
+
+@pytest.mark.parametrize("key", ["images", "updaters", "rehearsals"])
+def test_images_updaters_and_rehearsals_each_need_their_own_key(key: str) -> None:
+    policy = Policy(**{key: True})
+    refusals = {
+        "images": policy.refuses_images(),
+        "updaters": policy.refuses_updaters("101"),
+        "rehearsals": policy.refuses_rehearsals(),
+    }
+    assert [name for name, refusal in refusals.items() if not refusal] == [key]

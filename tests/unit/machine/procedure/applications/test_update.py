@@ -6,11 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.procedure.applications import pull
+from nanny_ops.machine.procedure.applications import pull, update
 from nanny_ops.machine.procedure.applications.pull import Details
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.protocol.application import ImagePlan
 from tests.unit.machine.procedure.stage import DF, Play, ended
+
+pytestmark = pytest.mark.safeguard
 
 
 def calls_of(directory: Path, images: ImagePlan | None) -> int:
@@ -60,3 +62,15 @@ def test_only_a_new_major_version_of_a_database_is_held(old: str, new: str, is_m
 )
 def test_an_image_is_older_only_by_a_true_date(created: str, is_older: bool) -> None:
     assert Details(id="a", created=created).is_older_than(Details(id="b", created="2026-02-01T00:00:00Z")) is is_older
+
+
+@pytest.mark.parametrize(
+    ("change", "is_wanted"),
+    [({}, True), ({"dry_run": True}, False), ({"vmid": None}, False), ({"images": ImagePlan()}, False)],
+)
+def test_images_are_updated_only_on_order_in_the_patch_of_a_guest(
+    tmp_path: Path, change: dict, is_wanted: bool
+) -> None:
+    context = Play(tmp_path).context()
+    context.job = replace(context.job, **{"images": ImagePlan(update=True)} | change)
+    assert update.is_wanted(context) is is_wanted

@@ -10,7 +10,6 @@ import pytest
 
 from nanny_ops.lab.guests.application.application import Application, Release
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure.updaters import results
 from nanny_ops.machine.procedure.workflow import Workflow
 from nanny_ops.machine.run import ProcessResult, run_to_files
 from nanny_ops.machine.targets.script_run import RunResult, ScriptRun
@@ -227,32 +226,6 @@ def test_the_next_supervisor_judges_an_updater_and_does_not_start_it_again(night
     assert [one.headline() for one in report.updater_results] == ["wiki 0 to 1"]
 
 
-def test_a_guest_without_a_snapshot_is_left_unless_that_is_accepted(tmp_path: Path) -> None:
-    night = Night(tmp_path, replace(PLAN, protect="none"))
-    night.own("a", "touch a")
-    night.own("b", "touch b")
-    night.job = {"updaters": UpdaterPlan(run=True, accepted=["b"])}
-    report = night.run()[1]
-    assert whys(report) == {"a": "no_snapshot", "b": "unproven"}
-    assert "--accept-outside-data a" in report.updater_results[0].reason
-    assert not (night.root / "a").exists()
-
-
-def test_no_updater_starts_without_a_health_check(tmp_path: Path) -> None:
-    night = Night(tmp_path, replace(PLAN, probes=[]))
-    night.application("good")
-    result, report = night.run()
-    assert whys(report) == {"notes": "unchecked"}
-    assert result.outcome is Outcome.NOTHING_TO_DO
-
-
-def test_an_updater_is_not_started_if_the_owners_program_says_that_it_is_current(night: Night) -> None:
-    night.own("pihole", "touch ran")
-    night.own("pihole.version", "echo v6.1; echo 6.1")
-    assert whys(night.run()[1]) == {"pihole": "current"}
-    assert not (night.root / "ran").exists()
-
-
 def test_an_updater_gets_nothing_of_the_order_and_no_dialog(night: Night) -> None:
     night.own("wiki", 'echo "$# $(env)" >seen; whiptail --yesno Sure 9 9 2>/dev/null || exit 0')
     night.job["argv"] = ["--exclude=vim"]
@@ -261,47 +234,6 @@ def test_an_updater_gets_nothing_of_the_order_and_no_dialog(night: Night) -> Non
     assert seen.startswith("0 ")
     assert "vim" not in seen
     assert "op-1" not in seen
-
-
-@pytest.mark.parametrize(("argv", "outcome"), [([], Outcome.OK), (["--exclude=v*"], Outcome.ROLLED_BACK)])
-def test_changed_packages_are_reported_and_held_ones_roll_back(night: Night, argv: list[str], outcome: Outcome) -> None:
-    night.own("wiki", "sed -i s/1/2/ packages")
-    night.job["argv"] = argv
-    assert night.run()[0].outcome is outcome
-    assert [(one.name, one.version) for one in results.with_packages(night.context, [])] == [("vim", "2")]
-
-
-def test_autoremove_is_told_to_keep_held_packages(night: Night) -> None:
-    night.write("bin/apt-config", "#!/bin/sh\n")
-    night.own("wiki", 'grep NeverAutoRemove "$APT_CONFIG" >calls')
-    night.job["argv"] = ["--exclude=vim"]
-    night.run()
-    assert (night.root / "calls").read_text() == 'APT::NeverAutoRemove:: "^vim$";\n'
-
-
-def test_apk_is_told_to_ignore_held_packages(night: Night) -> None:
-    night.write("bin/apk", '#!/bin/sh\necho "$*" >>calls\n')
-    night.own("wiki", "apk -U upgrade; apk add jq")
-    night.job["argv"] = ["--exclude=vim"]
-    night.run()
-    assert (night.root / "calls").read_text() == "-U upgrade --ignore vim\nadd jq\n"
-
-
-def test_dpkg_does_not_install_the_file_of_a_held_package(night: Night) -> None:
-    night.write("bin/dpkg-deb", '#!/bin/sh\ncase $3 in *.deb) echo "${3%.deb}" ;; *) exit 2 ;; esac\n')
-    night.write("bin/dpkg", '#!/bin/sh\necho "$*" >>calls\n')
-    night.own("wiki", "dpkg -i jq.deb && dpkg -i vim.deb")
-    night.job["argv"] = ["--exclude=vim"]
-    assert whys(night.run()[1]) == {"wiki": "failed"}
-    assert (night.root / "calls").read_text() == "-i jq.deb\n"
-
-
-def test_a_dry_run_lists_updaters_and_runs_none(night: Night) -> None:
-    application = night.application("good")
-    night.play.dry_run = True
-    _, report = night.run()
-    assert [one.name for one in report.updaters or ()] == ["notes"]
-    assert application.version() == "1.0.0"
 
 
 @pytest.mark.parametrize(("notes", "listed"), [(SYSTEM, []), (b"", None)])

@@ -1,0 +1,122 @@
+"""The node removes only its own backups of that very guest, and relies only on a backup that can be restored."""
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.snapshot import backup_name, backup_note
+from tests.fakes.guest_node import GuestNode
+from tests.unit.machine.procedure.stage import Play
+
+pytestmark = pytest.mark.safeguard
+
+OURS, THEIRS, NO_NOTE = {"notes": backup_note("patch-1")}, {"notes": "before the move"}, {}
+
+
+@dataclass
+class BackupNode(GuestNode):
+    """A node whose storage ``store`` limits the protected backups of a guest."""
+
+    most: int = 3
+    room: int = 1 << 40
+
+    def add(self, *backups: dict[str, Any]) -> None:
+        """Add protected backups, the oldest first; their volumes are ``store:0`` and so on."""
+        for number, fields in enumerate(backups):
+            usual = {"volid": f"store:{number}", "vmid": self.vmid, "size": 5, "ctime": number, "protected": 1}
+            self.backups.insert(0, usual | fields)
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        if path == "storage":
+            return [*super().get(path), {"storage": "store", "type": "dir", "max-protected-backups": self.most}]
+        if path.endswith("/store/status"):
+            return {"active": 1, "avail": self.room}
+        return super().get(path, **parameters)
+
+    def put(self, path: str, /, **parameters: Any) -> None:
+        self._backup(path).update(parameters)
+
+    def delete(self, path: str, /, **parameters: Any) -> str:
+        self._called("DELETE", path)
+        assert not self._backup(path)["protected"], "Proxmox VE removes no protected backup"
+        return self._task("imgdel", lambda: self.backups.remove(self._backup(path)))
+
+    def removed(self) -> list[int]:
+        return [int(path.rpartition(":")[2]) for method, path in self.calls if method == "DELETE"]
+
+    def _backup(self, path: str) -> dict[str, Any]:
+        return next(entry for entry in self.backups if path.endswith(entry["volid"]))
+
+
+def record(folder: Path, volume: str) -> Records:
+    records = Records(folder / "jobs", BACKUPS)
+    records.add(Record(vmid=101, name=backup_name(volume), job_id="patch-1", made=0))
+    return records
+
+
+def patch(folder: Path, node: BackupNode, **plan: Any) -> Outcome:
+    usual = {"protect": "require-backup", "backup_storage": "store"}
+    return Play(folder, Plan(**usual | plan), node).workflow().run().outcome
+
+
+@pytest.mark.parametrize(
+    ("most", "backups", "removed"),
+    [
+        pytest.param(3, [OURS, OURS, OURS], [1], id="the oldest stays"),
+        pytest.param(2, [OURS, OURS, OURS], [1, 2], id="two too many"),
+        pytest.param(4, [OURS, OURS, OURS], [], id="room for one"),
+        pytest.param(6, [OURS, OURS, OURS], [], id="much room"),
+        pytest.param(-1, [OURS, OURS, OURS], [], id="no limit"),
+        pytest.param(3, [OURS, THEIRS, OURS], [2], id="the admin's"),
+        pytest.param(3, [OURS, NO_NOTE, OURS], [2], id="unknown"),
+        pytest.param(2, [OURS, OURS, THEIRS], [], id="in vain"),
+        pytest.param(3, [OURS, OURS, OURS | {"protected": 0}], [], id="unprotected"),
+        pytest.param(3, [OURS, OURS, OURS | {"vmid": 102}], [], id="another guest's"),
+        pytest.param(3, [OURS, OURS, OURS | {"subtype": "qemu"}], [], id="a VM's"),
+    ],
+)
+def test_a_new_backup_displaces_as_few_of_ours_as_it_must(
+    tmp_path: Path, most: int, backups: list, removed: list[int]
+) -> None:
+    node = BackupNode(most=most)
+    node.add(*backups)
+    assert patch(tmp_path, node) is Outcome.OK
+    assert node.removed() == removed
+
+
+@pytest.mark.parametrize(("second", "removed"), [(NO_NOTE, [1]), (THEIRS, [2])])
+def test_a_recorded_backup_is_ours_until_the_admin_writes_a_note(
+    tmp_path: Path, second: dict, removed: list[int]
+) -> None:
+    node, records = BackupNode(), record(tmp_path, "store:1")
+    node.add(OURS, second, OURS)
+    patch(tmp_path, node)
+    assert node.removed() == removed
+    assert (backup_name("store:1") in [one.name for one in records.of(101)]) is (second is THEIRS)
+
+
+def test_an_order_that_keeps_backups_removes_none_and_records_none(tmp_path: Path) -> None:
+    node = BackupNode()
+    node.add(OURS, OURS, OURS)
+    assert patch(tmp_path, node, keep_backups=True) is Outcome.OK
+    assert node.removed() == []
+    assert Records(tmp_path / "jobs", BACKUPS).of(101) == []
+
+
+def test_a_full_storage_gets_no_backup_and_loses_none(tmp_path: Path) -> None:
+    node = BackupNode(room=1)
+    node.add(OURS, OURS, OURS)
+    assert patch(tmp_path, node) is Outcome.UNPROTECTED
+    assert len(node.backups) == 3
+
+
+@pytest.mark.parametrize(("size", "outcome"), [(1, Outcome.UNPROTECTED), (5, Outcome.OK)])
+def test_an_unfinished_backup_protects_no_patch(tmp_path: Path, size: int, outcome: Outcome) -> None:
+    node = BackupNode()
+    node.add({"format": "pbs-ct", "size": size, "ctime": node.clock()})
+    assert patch(tmp_path, node, backup_storage="") is outcome
