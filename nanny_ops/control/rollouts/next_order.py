@@ -50,7 +50,9 @@ def place(run: Run, target: Target, machine: Candidate, latest: datetime) -> Non
     elif verification.is_rollback_due(target):
         snapshot = verification.snapshot_of(run, target)
         must_start = target.orders.failed_check == target.orders.reboot
-        child = rollout_order.draft_rollback(run.tx, machine, snapshot, run.order.created_by, run.now, start=must_start)
+        child = rollout_order.draft_rollback(
+            run.tx, machine, snapshot, run.order.created_by, run.now, patch_id=orders.patch, start=must_start
+        )
     else:
         child = _health_check(run, target, machine)
     child = _with_limits(run, target, child, latest)

@@ -14,6 +14,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import cve, image, preview
 from nanny_ops.control.patching.failure.withholding import ContinuingPatch
 from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.rollback import AutomaticRollback
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
@@ -22,7 +23,6 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.reboot import RebootRequest
-from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.rollout import RolloutRequest, TargetStep
 
 
@@ -60,14 +60,14 @@ def draft(
 
 
 def draft_rollback(
-    tx: Tx, machine: Candidate, snapshot: str, user_id: str, now: datetime, *, start: bool
+    tx: Tx, machine: Candidate, snapshot: str, user_id: str, now: datetime, *, patch_id: str, start: bool
 ) -> StoredOrder:
     """Return the order that rolls a guest back, not yet stored. Raises Conflict, NotFound, ValidationFailed."""
     if (agent := machine.agent) is None:
         raise Conflict(missing_agent.explain(tx, machine.place[0], machine.node))
     person = Person(user_id, "", "", is_admin=False, roles={agent.team_id: "operator"})
     vmid = target_key.parse(machine.target).in_request
-    request = RollbackRequest(agent_id=agent.id, vmid=vmid, snapshot=snapshot, start=start)
+    request = AutomaticRollback(agent_id=agent.id, vmid=vmid, snapshot=snapshot, patch_id=patch_id, start=start)
     child = order_service.draft_step(tx, person, "rollback", agent, request, now)
     return child.with_request(replace(child.spec, name=machine.name, node=machine.node))
 
