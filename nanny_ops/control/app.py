@@ -245,6 +245,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
         if state.membership is None:
             await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
         state.database.start()
+        await state.database.write(lambda tx: runtime_setting.publish(tx, state.settings))
         await runtime_setting.refresh(state.database, state.settings)
         state.bus.listen(state.sessions.recheck, Topic.RIGHTS)
         await state.streams.start()

@@ -258,7 +258,10 @@ class Settings(BaseModel):
     )
     patch_cluster_limit: int = Field(16, ge=1, description="Maximum number of patches at the same time in a cluster.")
     snapshot_keep: int = Field(
-        1, ge=0, le=100, description="Default number of snapshots by nanny-ops to keep for a guest after a patch."
+        1,
+        ge=0,
+        le=100,
+        description="Snapshots per guest that 'snapshot prune' keeps; if you set it, patches too keep no more.",
     )
     snapshot_max_age_hours: int = Field(
         72, ge=0, le=8760, description="Default age in hours at which these snapshots are removed."

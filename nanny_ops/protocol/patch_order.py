@@ -30,6 +30,8 @@ DEFAULT_LOCK_TIMEOUT = 300
 HOOK_TIMEOUT, MAX_STEP = 300, 86_400
 #: Default number of snapshots that are kept after a successful order, and default hours until they are removed.
 SNAPSHOT_KEEP, SNAPSHOT_HOURS = 1, 72
+#: The largest count and age that an order can have; a job takes them as no limit.
+ANY_COUNT, ANY_AGE = 100, 8760
 #: Maximum number of hooks and of holds in an order.
 MAX_HOOKS, MAX_HOLDS = 16, 1000
 
@@ -103,8 +105,8 @@ class PatchOptions:
     rollback: Rollback = "auto"
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
-    snapshot_keep: Annotated[int, Ge(0), Le(100)] | None = None
-    snapshot_max_age_hours: Annotated[int, Ge(0), Le(8760)] | None = None
+    snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None
+    snapshot_max_age_hours: Annotated[int, Ge(0), Le(ANY_AGE)] | None = None
     start_stopped: bool = False
     #: Seconds to wait between the script and the probes.
     bake_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = 0

@@ -109,8 +109,8 @@ def pruned(site: Site, **asked: Any) -> list[dict[str, Any]]:
 
 @pytest.mark.rows("F6")
 def test_snapshot_is_tracked_and_pruned_while_foreign_ones_stay(site: Site) -> None:
-    first = protected(site, snapshot_keep=5)
-    second = protected(site, snapshot_keep=5)
+    first = protected(site)
+    second = protected(site)
     assert (first["outcome"], second["outcome"]) == ("ok", "ok"), (first, second)
     name = second["report"]["protection"]["name"]
     site.lab.cluster.guests[site.post.vmid].snapshots["before-upgrade"] = {"snaptime": 5}
@@ -202,8 +202,11 @@ def test_prune_command_suggested_by_a_maintenance_plan_removes_the_snapshot(site
 
 
 def test_a_patch_that_keeps_no_snapshot_leaves_none(site: Site) -> None:
+    earlier = protected(site)["report"]["protection"]["name"]
     done = protected(site, snapshot_keep=0)
     assert done["outcome"] == "ok"
+    assert earlier in done["report"]["removed"]
+    assert rows(site, state="removed")[earlier]["removed_by"] == done["id"]
     assert done["report"]["protection"]["name"] not in ours(site)
 
 

@@ -11,6 +11,7 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.admin.store import runtime_setting_store
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.patching.store.prune_store import CONFIGURED_SWITCH
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 
@@ -68,6 +69,14 @@ async def refresh(database: Database, settings: Settings) -> None:
         {k: v for k, v in (await database.read(runtime_setting_store.read)).items() if k in NAMES}
     )
     vars(settings).update({name: getattr(stored, name) for name in NAMES.keys() - settings.model_fields_set})
+
+
+def publish(tx: Tx, settings: Settings) -> None:
+    """Store ``snapshot_prune`` of the configuration; rollouts and schedules draft patches from the database alone."""
+    if "snapshot_prune" in settings.model_fields_set:
+        runtime_setting_store.put(tx, CONFIGURED_SWITCH, settings.snapshot_prune)
+    else:
+        runtime_setting_store.remove(tx, CONFIGURED_SWITCH)
 
 
 def describe(person: Person, settings: Settings) -> list[RuntimeSetting]:

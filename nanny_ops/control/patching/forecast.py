@@ -30,6 +30,7 @@ from nanny_ops.control.patching import (
     image,
     package_pattern,
     script_support,
+    snapshot_retention,
     updater,
 )
 from nanny_ops.control.patching import kind as patch_kind
@@ -63,7 +64,7 @@ MAX_NAMES = 10
 WITHOUT = {
     "reboot": "it is patched, but not rebooted, which can halt the work",
     "drain": "its maintenance cannot start",
-    "prune": "its last snapshot is never removed",
+    "prune": "only a later patch removes its expired snapshots",
 }
 UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them; an older one never does.")
 
@@ -197,6 +198,9 @@ class Forecast:
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
         setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
         shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
+        if shield.kind == "snapshot":
+            start = min(self._work.starts, default=self._now)
+            remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)
         return replace(shield, remarks=[*shield.remarks, *remarks])
 
     def _with_obstacle(self, machine: Candidate, agent: Agent, shield: Shield) -> Shield:

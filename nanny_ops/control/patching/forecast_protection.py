@@ -14,10 +14,12 @@ from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, backup_gap
+from nanny_ops.protocol.snapshot import maker_of
 
 NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
 FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
+FREE_ROOM = "It has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their room."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
 
 
@@ -115,6 +117,8 @@ def _snapshot(guest: GuestSetting) -> Shield:
             claims[storage.name] = setup.snapshot_claim(guest.kind, disks)
             needed = protection.snapshot_reserve(storage.total or 0) + claims[storage.name]
         if lack := lack_of_room(storage, needed, "snapshot"):
+            if any(maker_of(item.get("description", "")) for item in guest.body.get("snapshots") or ()):
+                lack = f"{lack} {FREE_ROOM}"
             return Shield(gap=lack, remarks=[lack])  # the remark explains a backup that is made instead
         if lack_of_room(storage, needed + guest.claimed.get(storage.name, 0), "snapshot"):
             remarks.append(

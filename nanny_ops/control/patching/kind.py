@@ -40,6 +40,7 @@ from nanny_ops.control.patching import (
     repair_wait,
     scheduled_scan,
     script_support,
+    snapshot_retention,
     status_update,
     updater,
 )
@@ -98,7 +99,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
         """Return a request with the configured number and age of snapshots to keep, unless it sets them."""
-        return options.with_defaults(request, settings.snapshot_keep, settings.snapshot_max_age_hours)
+        return options.with_defaults(request, settings)
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: PatchRequest, now: datetime) -> Draft:
         """Validate a request and return its draft. Raises Conflict, NotFound, ValidationFailed, NoScriptForTarget."""
@@ -127,7 +128,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
             spec = withholding.apply(tx, agent.team_id, key, spec)
             withholding.refuse_named(request, spec)
-        stored = options.spec_to_stored(spec)
+        stored = options.spec_to_stored(snapshot_retention.with_limits(tx, spec, agent, target.vmid))
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
         hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
@@ -164,7 +165,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             release_upgrade=spec.release_upgrade,
             images=spec.images,
             updaters=spec.updaters,
-            **spec.shown(),
+            **spec.for_agent(),
             expires_at=stamp(order.expires_at),
             created_at=stamp(order.created_at),
             status=order.status,

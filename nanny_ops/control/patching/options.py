@@ -14,6 +14,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec
 from nanny_ops.control.scripts import scripts
+from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import (
     FEATURES,
@@ -124,12 +125,16 @@ def require_one_argument(spec: Mapping[str, Any]) -> None:
         raise ValidationFailed(f"script_args: {ONE_ARGUMENT}.", field="script_args")
 
 
-def with_defaults(options: T, keep: int, hours: int) -> T:
-    """Return options with these defaults for the number and age of snapshots to keep."""
+def with_defaults(options: T, settings: Settings) -> T:
+    """Return options with the configured number and age of snapshots to keep."""
     if not options.protect.endswith("snapshot"):
         return options
-    requested, limit = options.snapshot_keep, options.snapshot_max_age_hours
-    keep, hours = keep if requested is None else requested, hours if limit is None else limit
+    keep, hours = options.snapshot_keep, options.snapshot_max_age_hours
+    # A count removes snapshots before their time, so it applies only if somebody has chosen it.
+    if keep is None and (settings.snapshot_keep != SNAPSHOT_KEEP or "snapshot_keep" in settings.model_fields_set):
+        keep = settings.snapshot_keep
+    if hours is None:
+        hours = settings.snapshot_max_age_hours
     return replace(options, snapshot_keep=keep, snapshot_max_age_hours=hours)
 
 

@@ -9,11 +9,11 @@ from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import snapshot_retention, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.patch_order import SNAPSHOT_HOURS, PatchOptions
+from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.patch_report import PatchReport, Protection
 from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import parse_reported
@@ -33,10 +33,12 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         end = step_end.named(report.end)
         if end is not None and step_end.changed_nothing(end):
             _expire_needless(tx, scope, order.vmid, protection, now)
-    for known in snapshot_store.of_guests(tx, scope, [order.vmid]) if report.removed else ():
+    rows = snapshot_store.of_guests(tx, scope, [order.vmid]) if protection or report.removed else []
+    removed = snapshot_retention.removed_by(tx, order, report, rows)
+    for known in rows:
         name = backup_name(known.name) if known.kind == "backup" else known.name
-        if name in report.removed and known.state in EXISTING_STATES:
-            snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason="")
+        if name in removed and snapshot_retention.existed_during(known, order):
+            snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason=f"{order.id} has removed it.")
 
 
 def let_expire(tx: Tx, patch: StoredOrder) -> None:
@@ -87,7 +89,7 @@ def _keep(
     )
     if kind == "backup" and order.request_as(PatchOptions).keep_backups:
         row = replace(row, expires_at=None, reason=KEPT)
-    if known is not None and known.state not in EXISTING_STATES:  # its state is already known
+    if known is not None and known.state not in EXISTING_STATES and state != "removed":  # its end is already known
         row = replace(row, state=known.state, state_at=known.state_at, reason=known.reason, removed_by=known.removed_by)
     snapshot_store.put(tx, row, known=known is not None)
 
@@ -100,5 +102,4 @@ def _expiry(order: StoredOrder, made_at: datetime | None) -> datetime | None:
 
 
 def _lifetime(order: StoredOrder) -> timedelta:
-    hours = order.request_as(PatchOptions).snapshot_max_age_hours
-    return timedelta(hours=SNAPSHOT_HOURS if hours is None else hours)
+    return timedelta(hours=snapshot_retention.hours_of(order.request_as(PatchOptions)))

@@ -15,6 +15,14 @@ from nanny_ops.protocol.updater import UpdaterPlan, is_application
 ALWAYS_STORED = ("mode", "script_args", "exclude", "only", "security_only", "timeout_seconds")
 
 
+@dataclass(frozen=True)
+class SnapshotLimits:
+    """How many snapshots a job keeps, and from which age it removes those of earlier patches."""
+
+    count: int
+    hours: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class PatchSpec(PatchOptions):
     """What a patch was ordered to do."""
@@ -54,6 +62,7 @@ class PatchSpec(PatchOptions):
     restart_also: list[str] = field(default_factory=list)
     clone_only: bool = False
     limit: VersionLimit | None = None
+    snapshot_limits: SnapshotLimits | None = None
     release_upgrade: ReleaseUpgrade | None = None
     #: Of an upgrade: its wait that has no decision yet, the number of its waits so far, and the last decision.
     repair_wait: RepairWait | None = None
@@ -83,6 +92,12 @@ class PatchSpec(PatchOptions):
         if self.updaters is None:
             names = [name for name in names if not is_application(name)]
         return names
+
+    def for_agent(self) -> dict[str, Any]:
+        """Return the fields of :meth:`shown` as its agent gets them."""
+        if (limits := self.snapshot_limits) is None:
+            return self.shown()
+        return self.shown() | {"snapshot_keep": limits.count, "snapshot_max_age_hours": limits.hours}
 
     def shown(self) -> dict[str, Any]:
         """Return the fields that both its agent and the API get."""

@@ -205,5 +205,4 @@ async def act(
 
 
 def _with_settings(request: RolloutRequest, control: State) -> RolloutRequest:
-    keep, hours = control.settings.snapshot_keep, control.settings.snapshot_max_age_hours
-    return replace(request, policy=options.with_defaults(request.policy, keep, hours))
+    return replace(request, policy=options.with_defaults(request.policy, control.settings))

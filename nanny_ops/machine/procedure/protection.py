@@ -29,6 +29,7 @@ from nanny_ops.machine.proxmox.guest import is_unfinished
 from nanny_ops.machine.proxmox.task import Upid, has_ended
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.pve.volume import backup_gap
 from nanny_ops.protocol.snapshot import backup_name, backup_note, description, maker_of
@@ -194,11 +195,15 @@ def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list
     now, plan = context.now().timestamp(), context.plan
     own = [record for record in remaining if record.job_id == context.job.job_id]
     others = [record for record in remaining if record not in own and not record.pinned]
-    kept = others if needless else others + own
-    many = kept[: max(0, len(kept) - plan.keep_snapshots)] if not needless else []
-    old = [record for record in others if now - record.made > plan.keep_snapshot_hours * 3600]
-    gone = {record.name for record in (*(own if needless else []), *many, *old)}
-    return [record for record in remaining if record.name in gone]
+    stale = []
+    if needless:
+        stale += own
+    elif plan.keep_snapshots < ANY_COUNT:
+        kept = others + own
+        stale += kept[: max(0, len(kept) - plan.keep_snapshots)]
+    if plan.keep_snapshot_hours < ANY_AGE:
+        stale += [record for record in others if now - record.made > plan.keep_snapshot_hours * 3600]
+    return [record for record in remaining if record in stale]
 
 
 def _snapshot(context: JobContext, pve: PveGuest) -> str:

@@ -138,6 +138,7 @@ class Workflow:
             found=facts.state_before,
             left_in=guest_state.left_in(context),
             strays=facts.strays,
+            removed=facts.removed_snapshots,
             lock_left=facts.lock_left,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )

@@ -8,6 +8,7 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.patch_order import ANY_COUNT
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
@@ -52,10 +53,14 @@ def brief(plan: RolloutPlan) -> list[str]:
 
 
 def outline(plan: RolloutPlan) -> list[str]:
-    """Return the updates of a plan that somebody is asked to confirm, and whether a reboot may follow."""
+    """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
-    updates = f"To patch: {_names(targets, 'no updates at present')}."
-    return [updates] if plan.request.reboot == "never" else [updates, _reboots(plan.request, targets)]
+    lines = [f"To patch: {_names(targets, 'no updates at present')}."]
+    if protected := [target.name for target in targets if target.protection == "snapshot"]:
+        lines.append(" ".join([f"Protected by a snapshot: {join(protected)}.", *_snapshot_lifetime(plan.request)]))
+    if plan.request.reboot != "never":
+        lines.append(_reboots(plan.request, targets))
+    return lines
 
 
 def exceptions(plan: RolloutPlan) -> list[str]:
@@ -273,8 +278,17 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
             "outcome": "A loss that is not rolled back stops nothing, unless you choose '--halt-on verdict'.",
         }.get(terms.halt_on, f"The rule for halting is '{terms.halt_on}'.")
     yield _reboots(terms, targets)
-    if snapshots and policy.snapshot_keep and policy.snapshot_max_age_hours:
-        yield f"The snapshot of a successful patch is removed after {counted(policy.snapshot_max_age_hours, 'hour')}."
+    if snapshots:
+        yield from _snapshot_lifetime(terms)
+
+
+def _snapshot_lifetime(terms: RolloutTerms) -> Iterator[str]:
+    policy = terms.policy
+    if policy.snapshot_keep != 0 and policy.snapshot_max_age_hours:
+        time = counted(policy.snapshot_max_age_hours, "hour")
+        if policy.snapshot_keep and policy.snapshot_keep < ANY_COUNT:
+            time += f", or until the guest has {counted(policy.snapshot_keep, 'newer one')}"
+        yield f"The snapshot of a successful patch stays for {time}."
 
 
 def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:

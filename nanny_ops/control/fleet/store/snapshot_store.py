@@ -104,6 +104,22 @@ def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:
     return found
 
 
+def managed_of(tx: Tx, places: Collection[tuple[str, int]]) -> dict[tuple[str, int], list[Snapshot]]:
+    """Return the snapshots of our orders that guests still have, oldest first, by scope and number."""
+
+    def read(missing: list[tuple[str, int]]) -> dict[tuple[str, int], list[Snapshot]]:
+        found: dict[tuple[str, int], list[Snapshot]] = {}
+        managed = select(snapshots).where(snapshots.c.state.in_(MANAGED_STATES), snapshots.c.kind == "snapshot")
+        managed = managed.where(snapshots.c.scope.in_({scope for scope, _ in missing}))
+        for chunk in chunks(sorted({vmid for _, vmid in missing})):
+            oldest = managed.where(snapshots.c.vmid.in_(chunk)).order_by(snapshots.c.created_at, snapshots.c.id)
+            for row in tx.connection.execute(oldest):
+                found.setdefault((row.scope, row.vmid), []).append(Snapshot(**row._mapping))
+        return found
+
+    return tx.found_all("managed snapshots", places, read)
+
+
 def page(tx: Tx, teams: Collection[str], wanted: Filter, limit: int, offset: int) -> tuple[list[Snapshot], int]:
     """Return a page, newest first, and the total number."""
     chosen = _filtered(teams, wanted)

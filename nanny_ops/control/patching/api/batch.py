@@ -60,7 +60,7 @@ async def create_patch_batch(
     Matching targets that are skipped are listed with the reason. With ``dry`` nothing is placed.
     """
     defaults = control.settings
-    terms = options.with_defaults(body.order, defaults.snapshot_keep, defaults.snapshot_max_age_hours)
+    terms = options.with_defaults(body.order, defaults)
     request = replace(body, order=terms)
     planned = await agent_query.plan(
         control, lambda tx: batches.plan(tx, person, request, idempotency_key, control.clock())

@@ -134,7 +134,7 @@ async def cancel_batch(visit: AsVisit, batch_id: str) -> Response:
 
 async def _place(visit: Visit, proposal: patch_review.Proposal, key: str = "") -> Response:
     control, settings = visit.control, visit.control.settings
-    terms = options.with_defaults(proposal.request.order, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    terms = options.with_defaults(proposal.request.order, settings)
     request = replace(proposal.request, order=terms)
     plan = await agent_query.plan(
         control, lambda tx: batches.plan(tx, visit.person, request, key, visit.now, proposal.picked)

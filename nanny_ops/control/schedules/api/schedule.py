@@ -309,7 +309,7 @@ def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:
 async def _check(control: State, person: Person, key: str, body: ScheduleDefinition, *, dry: bool) -> Checked:
     """Check a definition outside the writer."""
     settings = control.settings
-    policy = options.with_defaults(body.policy, settings.snapshot_keep, settings.snapshot_max_age_hours)
+    policy = options.with_defaults(body.policy, settings)
     request = ScheduleRequest(**{field.name: getattr(body, field.name) for field in fields(ScheduleRequest)})
     request, night = replace(request, policy=policy), await _read_time(control, person, key, body)
 

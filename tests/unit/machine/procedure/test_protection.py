@@ -11,6 +11,7 @@ from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.snapshot_record import Record
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import Play
 
@@ -93,6 +94,18 @@ def test_snapshots_are_pruned_by_age_and_count_and_foreign_ones_stay(tmp_path: P
     assert {"nanny-new", "nanny-stray", "mine", context.journal.facts.snapshot} == set(play.node.snapshots)
     assert context.journal.facts.strays == ["nanny-stray"]
     assert "nanny-gone" not in [record.name for record in context.records.of(101)]
+
+
+@pytest.mark.safeguard
+def test_the_largest_count_and_age_remove_no_snapshot(tmp_path: Path) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, keep_snapshots=ANY_COUNT, keep_snapshot_hours=ANY_AGE))
+    context = play.context()
+    for name in (f"nanny-{number}" for number in range(ANY_COUNT)):
+        context.records.add(Record(vmid=101, name=name, job_id="other", made=play.time.now - 2 * ANY_AGE * 3600))
+        play.node.snapshots[name] = {"snaptime": 1, "description": ""}
+    protection.protect(context)
+    protection.release(context, needless=False)
+    assert len(play.node.snapshots) == ANY_COUNT + 1
 
 
 @pytest.mark.parametrize("succeeded", [False, True])

@@ -102,7 +102,7 @@ def test_the_command_of_the_preview_adds_the_careful_defaults(run: Run, fleet: T
     new, policy = stored(fleet, "weekly"), stored(fleet, "weekly")["policy"]
     terms = ("after_failure", "halt_on", "versions", "reboot", "time")
     assert [new[name] for name in terms] == ["continue", "verdict", "newest", "never", "sat 02:00"]
-    assert (policy["security_only"], policy["protect"], policy["snapshot_keep"]) == (True, "prefer-snapshot", 1)
+    assert (policy["security_only"], policy["protect"], policy["snapshot_keep"]) == (True, "prefer-snapshot", None)
     assert [probe["kind"] for probe in policy["probes"]] == ["tcp", "services"]
     assert "--careful" not in run("preview weekly").stdout
 

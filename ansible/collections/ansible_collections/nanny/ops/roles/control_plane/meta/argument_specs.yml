@@ -146,7 +146,7 @@ argument_specs:
             description: "Maximum number of patches at the same time in a cluster."
             type: int
           snapshot_keep:
-            description: "Default number of snapshots by nanny-ops to keep for a guest after a patch."
+            description: "Snapshots per guest that 'snapshot prune' keeps; if you set it, patches too keep no more."
             type: int
           snapshot_max_age_hours:
             description: "Default age in hours at which these snapshots are removed."

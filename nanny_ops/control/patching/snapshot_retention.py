@@ -1,0 +1,121 @@
+"""Which of a guest's earlier snapshots the job of a patch may remove.
+
+After a good patch, the job removes snapshots by the count and the age in its order, so that none pile up on a node that
+allows no ``prune`` or works offline. It knows neither their expiries nor the settings. So its order gets limits with
+which it removes none before its time; agents of all releases obey those.
+"""
+
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from math import ceil
+
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
+from nanny_ops.control.patching.store import patch_store, prune_store
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.agents.feature import PRUNE
+from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, SNAPSHOT_HOURS, PatchOptions
+from nanny_ops.protocol.patch_report import PatchReport, Step, restored
+from nanny_ops.protocol.text.plural import counted
+
+#: The sentence in which agents before 0.6.0 say how many snapshots their job has removed; they report no names.
+_REMOVED = re.compile(r"(\d{1,4}) snapshot")
+
+
+def hours_of(options: PatchOptions) -> int:
+    """Return for how many hours the snapshot of a good patch stays."""
+    return SNAPSHOT_HOURS if options.snapshot_max_age_hours is None else options.snapshot_max_age_hours
+
+
+def with_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> PatchSpec:
+    """Return a patch with the limits for its job."""
+    if vmid is None or spec.mode != "apply" or not spec.protect.endswith("snapshot"):
+        return spec
+    if prune_store.is_switched_off(tx):
+        return replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
+    earlier = _earlier(tx, agent, vmid)
+    if earlier and _allows_prune(tx, agent):
+        ages = [_hours_until_expiry(row) for row in earlier]
+    else:  # each refused removal puts an expiry off, so only the ordered ages ever end
+        patches = order_store.get_many(tx, [row.operation_id or "" for row in earlier]).values() if earlier else ()
+        ages = [hours_of(patch.request_as(PatchOptions)) for patch in patches if not patch_upgrade.is_upgrade(patch)]
+    count = ANY_COUNT if spec.snapshot_keep is None else spec.snapshot_keep
+    return replace(spec, snapshot_limits=SnapshotLimits(count, min(ANY_AGE, max([hours_of(spec), *ages]))))
+
+
+def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: datetime) -> list[str]:
+    """Name the snapshots that a good patch at ``start`` removes by its count, although they have not expired."""
+    count = options.snapshot_keep
+    if count is None or count == ANY_COUNT or prune_store.is_switched_off(tx):
+        return []
+    removable = _removable(tx, _earlier(tx, agent, vmid), agent.id)
+    surplus = max(0, len(removable) + 1 - count)  # the new one counts too
+    names = [row.name for row in removable[:surplus] if row.expires_at is None or row.expires_at > start]
+    if not names:
+        return []
+    return [f"A good patch removes {join_names(names)} early, since it keeps {counted(count, 'snapshot')}."]
+
+
+def removed_by(tx: Tx, patch: StoredOrder, report: PatchReport, rows: Sequence[Snapshot]) -> list[str]:
+    """Return the names of what a job has removed; ``rows`` are those of its guest."""
+    step = _release_step(report)
+    said = _REMOVED.match(step.reason) if step and step.outcome == "ok" else None
+    if report.removed or said is None:
+        return report.removed
+    # Its own snapshot has its mark by now, and so have the others if the report is a repeated one.
+    unnamed = int(said[1]) - sum(row.removed_by == patch.id for row in rows)
+    if unnamed <= 0:
+        return []
+    earlier = [row for row in rows if row.operation_id != patch.id and existed_during(row, patch)]
+    return [row.name for row in _removable(tx, earlier, patch.agent_id)[:unnamed]]
+
+
+def existed_during(row: Snapshot, patch: StoredOrder) -> bool:
+    """Return whether a patch may have removed a snapshot; a reading can miss it before the patch has reported."""
+    if row.state == "gone":
+        return row.state_at >= (patch.started_at or patch.created_at)
+    return row.state in EXISTING_STATES
+
+
+def _earlier(tx: Tx, agent: Agent, vmid: int) -> list[Snapshot]:
+    guest = (agent.cluster_pk or agent.id, vmid)
+    return snapshot_store.managed_of(tx, [guest]).get(guest, [])
+
+
+def _allows_prune(tx: Tx, agent: Agent) -> bool:
+    policy = policies.get_policy(tx, agent)
+    return PRUNE in agent.features and (policy is None or policy.operations is None or PRUNE in policy.operations)
+
+
+def _hours_until_expiry(row: Snapshot) -> int:
+    """Return the age of a snapshot at its expiry."""
+    if row.expires_at is None:
+        return ANY_AGE
+    return ceil((row.expires_at - (row.made_at or row.created_at)) / timedelta(hours=1))
+
+
+def _removable(tx: Tx, rows: Sequence[Snapshot], agent_id: str) -> list[Snapshot]:
+    """Return the snapshots that a job of this agent counts, oldest first: those that its earlier jobs have released."""
+    found = []
+    for row in sorted(rows, key=lambda row: row.made_at or row.created_at):
+        if row.kind != "snapshot" or row.agent_id != agent_id:
+            continue
+        patch = order_store.find(tx, row.operation_id or "")
+        if patch is None or patch_upgrade.is_upgrade(patch):
+            continue
+        if _release_step(restored(patch_store.report_of(tx, patch.id) or {})):
+            found.append(row)
+    return found
+
+
+def _release_step(report: PatchReport) -> Step | None:
+    return next((step for step in report.steps if step.name == "release" and step.outcome != "skipped"), None)

@@ -1,0 +1,132 @@
+"""A second patch removes no snapshot before its time; one that a count removes is named before and afterwards."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.admin import runtime_setting
+from nanny_ops.control.admin.store import runtime_setting_store
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.orders import order_kind
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import options, rollback
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, PatchOptions
+from nanny_ops.protocol.text import clock
+from tests.support.console_site import Reporter
+from tests.unit.control.batch_site import PERSON
+
+pytestmark = pytest.mark.safeguard
+TERMS = {"mode": "apply", "protect": "require-snapshot"}
+
+
+def write(fleet: TestClient, work: Any) -> Any:
+    return fleet.app.state.control.database.write_now(work)
+
+
+def place(fleet: TestClient, **terms: Any) -> str:
+    answer = fleet.post("/api/orders", json={"kind": "patch", "agent_id": "a1", "vmid": 100, **TERMS, **terms})
+    assert answer.is_success, answer.text
+    return answer.json()["id"]
+
+
+def finish(fleet: TestClient, order: str, name: str, release: str = "0 snapshots of nanny-ops", **report: Any) -> None:
+    protection = {"kind": "snapshot", "name": name, "ours": True, "made_at": clock.stamp(clock.now())}
+    steps = [{"name": "release", "reason": f"{release} removed, 1 kept."}] if release else []
+    Reporter(fleet).finish(order, "nginx", report={"protection": protection, "steps": steps, **report})
+
+
+def limits(fleet: TestClient, **terms: Any) -> tuple[int, int]:
+    """Return the count and the age that the agent gets with a new patch."""
+    order = place(fleet, **terms)
+    record = write(fleet, lambda tx: order_kind.record_of(order_store.find(tx, order)))
+    return record["snapshot_keep"], record["snapshot_max_age_hours"]
+
+
+def change(fleet: TestClient, name: str, **values: Any) -> None:
+    row = write(fleet, lambda tx: snapshot_store.named(tx, "c1", 100, "snapshot", name))
+    write(fleet, lambda tx: snapshot_store.put(tx, replace(row, **values), known=True))
+
+
+def planned(fleet: TestClient, **terms: Any) -> str:
+    answer = fleet.post("/api/patch-batches", json={"order": TERMS | terms, "select": {"vmids": [100]}, "dry": True})
+    assert answer.is_success, answer.text
+    return answer.text
+
+
+def test_a_second_patch_gets_limits_that_spare_the_first_snapshot(fleet: TestClient) -> None:
+    finish(fleet, place(fleet), "nanny-1")
+    assert limits(fleet) == limits(fleet, snapshot_max_age_hours=1) == (ANY_COUNT, 72)
+    assert limits(fleet, snapshot_keep=1) == (1, 72)
+    change(fleet, "nanny-1", expires_at=None)  # as after a failed reboot, of which its job knows nothing
+    assert limits(fleet) == (ANY_COUNT, ANY_AGE)
+
+
+def test_a_postponed_expiry_counts_only_where_a_prune_can_follow(fleet: TestClient, now: datetime) -> None:
+    finish(fleet, place(fleet, snapshot_max_age_hours=96), "nanny-1")
+    change(fleet, "nanny-1", made_at=now, expires_at=now + timedelta(days=10))
+    assert limits(fleet) == (ANY_COUNT, 240)
+    features = [name for name in write(fleet, lambda tx: agent_store.find(tx, "a1")).features if name != "prune"]
+    write(fleet, lambda tx: agent_store.change(tx, "a1", features=features))
+    assert limits(fleet) == (ANY_COUNT, 96)
+
+
+@pytest.mark.parametrize(
+    ("stored", "configured", "is_off"), [("off", None, True), ("on", "off", True), ("off", "on", False)]
+)
+def test_a_job_removes_nothing_while_the_removal_is_off(
+    fleet: TestClient, stored: str, configured: Any, is_off: bool
+) -> None:
+    finish(fleet, place(fleet), "nanny-1")
+    write(fleet, lambda tx: runtime_setting_store.put(tx, "snapshot_prune", stored))
+    write(fleet, lambda tx: runtime_setting.publish(tx, Settings(snapshot_prune="on")))  # an earlier start
+    write(
+        fleet, lambda tx: runtime_setting.publish(tx, Settings(snapshot_prune=configured) if configured else Settings())
+    )
+    assert ("nanny-1" in planned(fleet, snapshot_keep=0)) is not is_off
+    assert limits(fleet, snapshot_keep=0) == ((ANY_COUNT, ANY_AGE) if is_off else (0, 72))
+
+
+@pytest.mark.parametrize("obstacle", ["an open removal", "listed as gone"])
+def test_only_the_node_refuses_an_automatic_rollback(fleet: TestClient, now: datetime, obstacle: str) -> None:
+    finish(fleet, place(fleet), "nanny-1")
+    finish(fleet, patch := place(fleet), "nanny-2")
+    if obstacle == "an open removal":
+        assert fleet.post("/api/prunes", json={"keep": 1}).json()["orders"]
+    else:
+        change(fleet, "nanny-2", state="gone")
+    asked: dict[str, Any] = {"agent_id": "a1", "vmid": 100, "snapshot": "nanny-2"}
+    assert fleet.post("/api/orders", json={"kind": "rollback", **asked}).status_code == 409
+    request = rollback.AutomaticRollback(**asked, patch_id=patch)
+    draft = write(fleet, lambda tx: rollback.KIND.draft(tx, PERSON, agent_store.find(tx, "a1"), request, now))
+    assert (draft.spec["snapshot"], draft.spec["made_before"]) == ("nanny-2", patch)
+
+
+def test_only_a_count_that_somebody_has_set_applies_to_patches() -> None:
+    terms = PatchOptions(protect="prefer-snapshot")
+    assert options.with_defaults(terms, Settings()).snapshot_keep is None
+    assert options.with_defaults(terms, Settings(snapshot_keep=1)).snapshot_keep == 1
+
+
+@pytest.mark.parametrize("names", [["nanny-1"], []], ids=["current agent", "agent before 0.6.0"])
+@pytest.mark.parametrize("is_read_first", [False, True])
+def test_the_plan_names_what_a_count_removes_and_the_list_names_the_order(
+    fleet: TestClient, names: list[str], is_read_first: bool
+) -> None:
+    finish(fleet, place(fleet), "nanny-unproven", release="")
+    finish(fleet, place(fleet), "nanny-1")
+    finish(fleet, place(fleet), "nanny-2")
+    assert "A good patch removes" not in planned(fleet) + planned(fleet, snapshot_keep=3)
+    assert "A good patch removes nanny-1 early, since it keeps 2 snapshots." in planned(fleet, snapshot_keep=2)
+    order = place(fleet, snapshot_keep=2)
+    if is_read_first:
+        change(fleet, "nanny-1", state="gone", state_at=clock.now() + timedelta(minutes=1))
+    finish(fleet, order, "nanny-3", "1 snapshot of nanny-ops", removed=names)
+    rows = fleet.get("/api/snapshots?past=true").json()["items"]
+    (row,) = [row for row in rows if row["state"] != "kept"]
+    assert (row["name"], row["state"], row["removed_by"]) == ("nanny-1", "removed", order)
+    assert order in row["why"]
