@@ -14,6 +14,8 @@ _DEVICE = re.compile(r"(scsi|virtio|sata|ide|efidisk|tpmstate|unused|net)\d+")
 _MOUNT_POINT = re.compile(r"mp\d+")
 _DISK = re.compile(r"(scsi|virtio|sata|ide)\d+")
 _INTEGER = re.compile(r"(?:current=)?(\d+)")
+_UUID = re.compile(r"(?:^|,)uuid=([0-9a-fA-F-]{36})")
+_CTIME = re.compile(r"(?:^|,)ctime=([0-9]{1,10})")
 _MIB = 1024 * 1024
 _LXC_TEXTS = ("rootfs", "net0", "ostype", "arch", "hostname", "searchdomain", "nameserver", "features", "timezone")
 _QEMU_TEXTS = ("agent", "boot", "cpu", "machine", "ostype")
@@ -62,6 +64,10 @@ def relevant(kind: str, config: Entry) -> dict[str, Any]:
     known = {k: v for k, v in config.items() if k in words or device.fullmatch(k) or _CARD.fullmatch(k)}
     if kind == "lxc" and (command := str(config.get("entrypoint") or "").split()):
         known["entrypoint"] = command[0]  # its arguments may contain secrets
+    if kind == "qemu" and (uuid := _UUID.search(str(config.get("smbios1") or ""))):
+        known["uuid"] = uuid[1].lower()  # the serial number may contain the secret address of cloud-init's data
+    if kind == "qemu" and (ctime := _CTIME.search(str(config.get("meta") or ""))):
+        known["ctime"] = int(ctime[1])
     return known
 
 
@@ -128,6 +134,7 @@ def qemu_body(resource: Entry, config: Entry | None) -> dict[str, Any]:
         **{word: str(config.get(word, "")) for word in _QEMU_TEXTS},
         **{key: str(value) for key, value in sorted(config.items()) if _DEVICE.fullmatch(key)},
         **({"nameserver": str(config["nameserver"])} if config.get("nameserver") else {}),  # of cloud-init
+        **{key: config[key] for key in ("uuid", "ctime") if key in config},
         "name": str(config.get("name") or body["name"]),
         "cpu_cores": (cores or 1) * (sockets or 1),
         "cores": cores,

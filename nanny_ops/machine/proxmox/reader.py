@@ -18,6 +18,7 @@ from nanny_ops.machine.proxmox.breaker import Breaker
 from nanny_ops.machine.proxmox.configs import Configs
 from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
 from nanny_ops.machine.proxmox.guest import to_int
+from nanny_ops.machine.proxmox.guest_tasks import LastTasks
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs
 from nanny_ops.machine.proxmox.report import Delta, Report, Scope, make_scope
@@ -108,6 +109,7 @@ class Reader:
         self._files = Pmxcfs(self._root, now=now) if self._root else None
         self._breaker, self._configs, self._sections = Breaker(), Configs(), SectionCache()
         self._tasks, self._delta = TaskList(), Delta()
+        self._last_tasks = LastTasks()
         self._permissions, self._permissions_at, self._permissions_wall = Permissions(None), float("-inf"), 0.0
         self._listed: frozenset[str] = frozenset()
         self._node, self._release, self._identity = "", "", ""
@@ -244,7 +246,9 @@ class Reader:
             elif isinstance(answer, ProxmoxError):
                 report.quality.note("tasks", node, of_error(answer))
             else:
-                failed, about = self._tasks.store(node, with_fields(answer, "upid", "node"))
+                entries = with_fields(answer, "upid", "node")
+                self._last_tasks.store(entries)
+                failed, about = self._tasks.store(node, entries)
                 report.tasks(node, failed, self._permissions.missing(f"/nodes/{node}", "Sys.Audit"))
                 touched |= about
         return touched
@@ -330,7 +334,7 @@ class Reader:
         report.nodes(self._sections, self._release)
         report.cluster(self._sections)
         for row in guests:
-            report.guest(row, self._configs, self._sections)
+            report.guest(row, self._configs, self._sections, self._last_tasks)
         report.mark_invalid()
 
     def _forget(self, rows: Sequence[Entry] | None) -> None:

@@ -10,6 +10,7 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.proxmox import facts, node, sections, usage
 from nanny_ops.machine.proxmox.configs import UNREAD, Configs
 from nanny_ops.machine.proxmox.data_quality import DataQuality, Quality, of_error
+from nanny_ops.machine.proxmox.guest_tasks import LastTasks
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, PLAIN, Rows, describe_unexpected
 from nanny_ops.machine.proxmox.schema_check import conform
@@ -233,7 +234,7 @@ class Report:
                 self.values["members"] = sorted(self.scope.nodes)
                 self.values["cluster"] = facts.cluster_body(self.scope.cluster, identity, self._complete)
 
-    def guest(self, row: Entry, configs: Configs, cache: SectionCache) -> None:
+    def guest(self, row: Entry, configs: Configs, cache: SectionCache, tasks: LastTasks) -> None:
         """Add a guest if it has changed; one that left its node during the cycle follows in the next one."""
         kind, vmid = str(row["type"]), int(row["vmid"])
         online = self.scope.is_online(str(row["node"]))
@@ -245,7 +246,7 @@ class Report:
         self.quality.note("guest.config", f"{kind}/{vmid}", known)
         body = facts.lxc_body(row, conf) if kind == "lxc" else facts.qemu_body(row, conf)
         body["status"] = usage.guest_status(row, online)
-        body |= self._slow_data(row, snapshots, cache)
+        body |= self._slow_data(row, snapshots, cache) | tasks.fields_of(vmid)
         if not self._delta.changed(f"{kind}/{vmid}", body):
             return  # it was checked when it was sent; the check costs more than the comparison
         fitted = self._fit(LxcReport if kind == "lxc" else QemuReport, body, f"{kind}/{vmid}")

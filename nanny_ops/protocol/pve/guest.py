@@ -77,6 +77,21 @@ class GuestAgent:
 
 
 @dataclass(frozen=True, kw_only=True)
+class GuestTasks:
+    """When the last successful task of each kind began under a guest's VMID; 0 if the agent knows of none."""
+
+    created_at: Moment = 0
+    restored_at: Moment = 0
+    rolled_back_at: Moment = 0
+    destroyed_at: Moment = 0
+
+    @property
+    def last_at(self) -> int:
+        """Return when the last of them began."""
+        return max(self.created_at, self.restored_at, self.rolled_back_at, self.destroyed_at)
+
+
+@dataclass(frozen=True, kw_only=True)
 class GuestFacts:
     """Further data of containers and VMs; null means unknown.
 
@@ -95,6 +110,10 @@ class GuestFacts:
     replication: Annotated[list[Replication], MaxLen(64)] | None = None
     backup: Backup | None = None
     guest_agent: GuestAgent | None = None
+    last_tasks: GuestTasks | None = None
+    #: Of a VM: the UUID in its option ``smbios1``, and the time of creation in its option ``meta``.
+    uuid: Word | None = None
+    ctime: Moment | None = None
 
 
 def is_agent_enabled(option: str) -> bool:
