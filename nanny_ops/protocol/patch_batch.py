@@ -41,6 +41,8 @@ class Select:
     clusters: Words = field(default_factory=list)
     os: Words = field(default_factory=list)
     updates: Updates = ""
+    #: Guests by id; they count as further values of ``vmids``. A schedule gets them where a VMID no longer tells.
+    guest_ids: Words = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -113,7 +113,7 @@ class Schedule(ScheduleRequest):
     starts_now: bool = False
     #: Only in the answer to a request that replaces its definition, also a dry one.
     changes: ScheduleChanges | None = None
-    #: The names of the guests that it selects or excludes by number, by their VMID; one that no guest has is missing.
+    #: The names of the guests that it selects or excludes one by one, by VMID or id; one that no guest has is missing.
     guest_names: dict[str, str] = field(default_factory=dict)
 
 

@@ -9,9 +9,9 @@ from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.target import guest_of
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.release_upgrades.readiness_check import StoredReadiness
 from nanny_ops.protocol.logic import target_key
@@ -65,11 +65,7 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
     named = []
     for order in found:
         agent = known.get(order.agent_id)
-        guest = (
-            proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid) if agent and order.vmid else None
-        )
-        if guest is not None and guest.team_id != order.team_id:
-            guest = None
+        guest = guest_of(tx, order, agent)
         node = agent.hostname if agent else ""
         target = node if order.target == "host" else target_key.parse(order.target).resource
         name = find(order.kind).title(order) or (guest.name if guest else target)

@@ -13,6 +13,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
+from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.prune import PUT_OFF
 from nanny_ops.control.patching.store import caveat_store
@@ -39,6 +40,7 @@ class Filter:
     state: State = ""
     target: str = ""
     agents: Collection[str] = ()
+    guest_id: str = ""
     not_by: str = ""
     since: datetime | None = None
     before: datetime | None = None
@@ -50,6 +52,8 @@ class Filter:
             found &= operations.c.status.in_(STATUSES[self.state])
         if self.target:
             found &= (operations.c.target == self.target) & operations.c.agent_id.in_(self.agents)
+        if self.guest_id:
+            found &= guest_orders.of_guest(self.guest_id)
         if self.before:
             found &= operations.c.created_at < self.before
         if self.not_by:
@@ -60,9 +64,8 @@ class Filter:
 def page(tx: Tx, wanted: Filter, limit: int, offset: int = 0) -> tuple[list[StoredOrder], int]:
     """Return a page, newest first, and how many there are."""
     # An expression has no index: a few orders are found faster by agent or status than by a scan in order of time.
-    created = (
-        as_number(operations.c.created_at) + 0 if wanted.target or wanted.state == "open" else operations.c.created_at
-    )
+    are_few = wanted.target or wanted.guest_id or wanted.state == "open"
+    created = as_number(operations.c.created_at) + 0 if are_few else operations.c.created_at
     newest = select(operations).where(wanted.where()).order_by(created.desc(), operations.c.id)
     found = [StoredOrder(**row._mapping) for row in tx.connection.execute(newest.limit(limit).offset(offset))]
     return found, total_of(tx, operations, wanted.where(), len(found), limit, offset)

@@ -26,7 +26,6 @@ from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.package_exception import PackageException
 from nanny_ops.protocol.patch_report import System
-from nanny_ops.protocol.text.clock import EPOCH
 
 #: Orders in the history.
 HISTORY = 15
@@ -98,8 +97,10 @@ def _detail(
     active = [agent for agent in members if agent.status != "revoked"]
     exceptions = hold_store.active(tx, person.chosen, now)
     own = [row for row in exceptions if members and hold.of([row], members[0], place, target)]
-    since = guest.created_at if guest else EPOCH  # before that, another guest may have had its VMID
-    history = order_history.visible(person, target=target, agents=[agent.id for agent in members], since=since)
+    if guest is not None:
+        history = order_history.visible(person, guest_id=guest.id)
+    else:
+        history = order_history.visible(person, target=target, agents=[agent.id for agent in members])
     return TargetDetail(
         team_id=person.chosen,
         agent=agent_on(tx, guest) if guest else next(iter(active), None),

@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.store import (
     task_store,
     usage_store,
 )
+from nanny_ops.control.guests import succession
 from nanny_ops.control.investigations.store import drop_transcripts
 from nanny_ops.control.llm import store as llm_store
 from nanny_ops.control.notifications import store as notification_store
@@ -104,7 +105,10 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     threads.delete_old(tx, settings, now)
     snapshot_store.delete_old(tx, now - timedelta(days=KEPT_DAYS))
     storage_store.delete_old(tx, now - timedelta(days=STORAGE_DAYS))
-    inventory_store.delete_abandoned(tx, now - timedelta(days=ABANDONED_DAYS))
+    abandoned = inventory_store.abandoned_scopes(tx, now - timedelta(days=ABANDONED_DAYS))
+    for scope in abandoned:
+        succession.before_deletion(tx, scope, now)
+    inventory_store.delete_abandoned(tx, abandoned)
     offered_store.delete_old(tx, now - timedelta(days=OFFERED_DAYS))
     unused = package_set_store.delete_unused(tx, now - timedelta(hours=UNUSED_SET_HOURS), tested_store.set_ids(tx))
     enrollment_store.delete_expired_codes(tx, now - timedelta(hours=DEVICE_CODE_HOURS))

@@ -184,7 +184,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
         )
     ids = [item.id for item in moving]
     _cancel_scans(tx, ids, now)
-    team_content_store.move(tx, ids, _joined(tx, agent, team_id), agent.team_id, team_id)
+    team_content_store.move(tx, ids, _joined(tx, agent, team_id, now), agent.team_id, team_id)
     for item in moving:
         for where in (agent.team_id, team_id):  # logged for admins of both teams
             audit.note(
@@ -193,7 +193,7 @@ def move(tx: Tx, person: Person, agent_id: str, request: wire.AgentMove, now: da
     return ids
 
 
-def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
+def _joined(tx: Tx, agent: Agent, team_id: str, now: datetime) -> str | None:
     """Return our id of an agent's cluster; if the other team has the same cluster, both are merged."""
     own = proxmox_store.cluster(tx, agent.cluster_pk, (agent.team_id,)) if agent.cluster_pk else None
     if own is None:
@@ -201,7 +201,7 @@ def _joined(tx: Tx, agent: Agent, team_id: str) -> str | None:
     known = proxmox_store.known_cluster(tx, team_id, own.cluster_id, own.cluster_name)
     if known is None:
         return own.id
-    data_handover.merge_scope(tx, own.id, known.id, known.id)
+    data_handover.merge_scope(tx, own.id, known.id, known.id, now)
     proxmox_store.replace_cluster(tx, own.id, known.id)
     return known.id
 

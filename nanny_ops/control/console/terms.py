@@ -148,7 +148,8 @@ def selection(select: Select, kind: str = "") -> str:
 
 def _conditions(select: Select) -> list[str]:
     given = [(label, getattr(select, name)) for name, label in _FIELDS.items()]
-    given.append(("with VMID", [*map(str, select.vmids), *select.ranges]))
+    by_id = [f"that of {plural(len(select.guest_ids), 'chosen guest')}"] if select.guest_ids else []
+    given.append(("with VMID", [*map(str, select.vmids), *select.ranges, *by_id]))
     found = [f"{label} {' or '.join(values)}" for label, values in given if values]
     return [*found, _UPDATES[select.updates]] if select.updates else found
 

@@ -31,6 +31,7 @@ KINDS: dict[str, str] = {
     "guest.locked": "Proxmox VE locked a guest; the lock",
     "guest.unlocked": "a guest was unlocked; the lock",
     "guest.template": "a guest became a template",
+    "guest.notice": "a guest with an exclusion, a hold or a place in a schedule has left or turned up; verdict, reason",
     "node.joined": "a node joined a cluster",
     "node.left": "a node left a cluster",
     "node.offline": "a node is offline for its cluster; the state of its guests is unknown",

@@ -85,8 +85,6 @@ def _opened(team_id: str, item: Sighting, now: datetime) -> StoredFinding:
 
 def _updated(row: StoredFinding, item: Sighting | None, now: datetime) -> StoredFinding:
     if item is not None:
-        if row.resolved_at and row.name != item.name:  # the next guest gets the VMID, and so the id, of a deleted one
-            row = replace(row, muted_at=None, muted_until=None, muted_by="", muted_reason="")
         row = replace(row, scope=item.scope, name=item.name, path=item.path)
         if item.detail is None or (row.resolved_at and not item.opens):
             return row

@@ -28,7 +28,9 @@ from nanny_ops.protocol.text.clock import EPOCH, SECOND
 MIN_TERM, MAX_TERM = 660, 3600
 
 
-def identify(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collection[str] = ()) -> Cluster | None:
+def identify(
+    tx: Tx, agent: HostAgent, report: ClusterReport, now: datetime, members: Collection[str] = ()
+) -> Cluster | None:
     """Return the cluster of a report, None for a new one; ``members`` are its nodes, if reported.
 
     A new id of the cluster is stored, and a second row that was created for this id is merged into the first.
@@ -43,7 +45,7 @@ def identify(tx: Tx, agent: HostAgent, report: ClusterReport, members: Collectio
     ids = [*own.other_ids, report.cluster_id]
     if known is not None:
         ids += [known.cluster_id, *known.other_ids]
-        data_handover.merge_scope(tx, known.id, own.id, own.id)
+        data_handover.merge_scope(tx, known.id, own.id, own.id, now)
         proxmox_store.replace_cluster(tx, known.id, own.id)
     own = replace(own, other_ids=sorted({*ids} - {own.cluster_id}))
     proxmox_store.put(tx, own, known=True)

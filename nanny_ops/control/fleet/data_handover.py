@@ -24,6 +24,7 @@ from nanny_ops.control.fleet.store import (
     usage_store,
 )
 from nanny_ops.control.fleet.store.proxmox_store import Node
+from nanny_ops.control.guests import succession
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
@@ -87,7 +88,7 @@ def take_over(tx: Tx, agent_id: str, team_id: str, own: Machine, at: datetime) -
             continue
         if is_same_machine(former, machine(node), own, _last_active_at(tx, agent_id), at):
             _move_packages(tx, former, agent)
-            merge_scope(tx, node.scope, agent_id, None)
+            merge_scope(tx, node.scope, agent_id, None, at)
 
 
 def succeed(tx: Tx, agent_id: str, scope: str, node: str) -> None:
@@ -112,11 +113,11 @@ def hand_over(tx: Tx, former: Agent, at: datetime) -> None:
             is_active = successor is not None and successor.status != "revoked"
             if is_active and is_same_machine(former, machine(other), machine(node), at, at):
                 _move_packages(tx, former, successor)
-                merge_scope(tx, former.id, node.scope, None)
+                merge_scope(tx, former.id, node.scope, None, at)
                 return
 
 
-def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
+def give_back(tx: Tx, agent_id: str, holder_id: str, node: str, now: datetime) -> None:
     """Take a node from an agent, and return what it has taken over from the node's holder."""
     agent, holder = agent_store.find(tx, agent_id), agent_store.find(tx, holder_id)
     if agent is None or holder is None:
@@ -124,7 +125,7 @@ def give_back(tx: Tx, agent_id: str, holder_id: str, node: str) -> None:
     if holder.cluster_pk is None:
         if proxmox_store.known_node(tx, holder.id, node) is None:
             _move_packages(tx, agent, holder)
-            merge_scope(tx, agent.id, holder.id, None)
+            merge_scope(tx, agent.id, holder.id, None, now)
     elif any(
         last.agent_id == agent.id for last in inventory_store.reporters_on(tx, holder.cluster_pk, node, holder.id)
     ):
@@ -155,7 +156,7 @@ def _move_packages(tx: Tx, former: Agent | None, successor: Agent | None) -> Non
 def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
     """Assign an agent to a cluster, or to none; its package data moves with it.
 
-    The guests stay with the cluster; its reporting agent decides whether they are gone.
+    The guests stay with the cluster until the agent reports them in their new place.
     """
     former = proxmox_store.cluster_of(tx, agent_id)
     if former == cluster_pk:
@@ -165,8 +166,9 @@ def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
         patch_status_store.follow(tx, former, cluster_pk or agent_id, agent_id)
 
 
-def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
+def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None, now: datetime) -> None:
     """Move all data of one scope into another; data that every report repeats is dropped instead."""
+    succession.before_merge(tx, old, new, now)
     proxmox_store.rescope(tx, old, new, cluster_pk)
     snapshot_store.rescope(tx, old, new)
     patch_status_store.rescope(tx, old, new)

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import PatchReport, System
-from nanny_ops.protocol.text.clock import parse_stamp, stamp
+from nanny_ops.protocol.text.clock import EPOCH, parse_stamp, stamp
 
 #: The key in the body of a patch status, and the digest with which an order asks for the whole list.
 KEY, NO_DIGEST = "installed", "none"
@@ -75,11 +75,18 @@ def body(set_id: str, now: datetime, **more: Any) -> dict[str, Any]:
 
 
 def forget(tx: Tx, scope: str, target: str) -> None:
-    """Drop the packages and the system of a destroyed guest: Proxmox VE gives its VMID to the next new one."""
+    """Drop the packages and the system of a destroyed guest: it may come back from any of its backups."""
     kept = patch_status_store.find(tx, scope, target)
     if kept is not None and any(kept.body.get(key) for key in (KEY, *evidence_store.CHECKED)):
         body = {key: value for key, value in kept.body.items() if key not in evidence_store.CHECKED}
         patch_status_store.put(tx, replace(kept, body={**body, KEY: None, CHECK_DUE: True}))
+
+
+def make_check_due(tx: Tx, scope: str, target: str, changed_at: datetime) -> None:
+    """Have a guest checked whose disk was replaced at some time, unless an order has looked at it since."""
+    kept = patch_status_store.find(tx, scope, target)
+    if kept is not None and (kept.tried_at or EPOCH) <= changed_at:
+        patch_status_store.put(tx, replace(kept, body={**kept.body, CHECK_DUE: True}))
 
 
 def known_digest(kept: Upkeep | None) -> str:

@@ -151,11 +151,11 @@ def _place(tx: Tx, agent: HostAgent, report: InventoryReport, decoded: Body, see
         name = inventory_store.cluster_name(tx, cluster_pk) if cluster_pk else ""
         return Place(agent.team_id, cluster_pk or agent.id, cluster_pk, name)
     cluster = report.cluster
-    known = identify(tx, agent, cluster, report.members or ())
+    known = identify(tx, agent, cluster, seen, report.members or ())
     if known is None:
         known = proxmox.cluster_row(agent, cluster, {}, seen, None)
         proxmox_store.put(tx, known, known=False)
-    proxmox.join(tx, agent.id, known.id)
+    proxmox.join(tx, agent.id, known.id, seen)
     return Place(agent.team_id, known.id, known.id, cluster.cluster_name)
 
 
@@ -310,6 +310,8 @@ def _remember(tx: Tx, context: MergeContext, body: bytes | None, incomplete: boo
             usage.age(context.report),
         ),
     )
+    if last is not None and last.scope != row.scope:  # the merge of the two scopes may have deleted its row
+        last = inventory_store.reporter(tx, row.agent_id)
     inventory_store.put_reporter(tx, row, known=last is not None)
 
 

@@ -10,11 +10,14 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
+from nanny_ops.control.fleet import guest_record, left_alone, series
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import left_alone, series, stored_exclusion
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
+from nanny_ops.control.guests import succession
+from nanny_ops.control.guests.recognition import Source
+from nanny_ops.control.guests.store.record_store import Record
 from nanny_ops.protocol.pve.inventory import InventoryReport
 from nanny_ops.protocol.pve.proxmox import LxcReport, NodeReport, QemuReport
 from nanny_ops.protocol.text.clock import EPOCH
@@ -213,34 +216,49 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
     }
     node = None if context.is_reporter else context.report.node
     known = inventory_store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
+    outdated = {vmid for vmid in reported.keys() & known.keys() if _has_newer_report(context, known[vmid])}
+    accepted = {vmid: guest for vmid, guest in reported.items() if vmid not in outdated}
+    source = _source(context)
+    found, changes = guest_record.recognise(tx, source, accepted, context.now)
+    if any(guest.has_arrived for guest in found.guests.values()):
+        known = inventory_store.guests_of(tx, context.place.scope, node=node, vmids=reported.keys())
     bodies = inventory_store.bodies_of(tx, context.place.scope, reported.keys() & known.keys())
     fresh: list[Guest] = []
     changed: list[Guest] = []
-    changes: list[Change] = []
     from_images: dict[str, str] = {}
-    for vmid, (report, body) in reported.items():
+    for vmid, (report, body) in accepted.items():
         old = known.get(vmid)
-        if old is not None and _has_newer_report(context, old):
-            continue
         new = guest_row(context.place, context.agent, report, body, context.now, context.at, old)
+        new = guest_record.with_identity(new, found.guests[vmid])
         if report.status == "unknown" and report.node == context.report.node and new.status != "running":
             # Its node is up, but pvestatd is not. The guest may have been started since it was last seen stopped. One
             # that was running keeps that status, so that it gets its order; the job asks the node itself.
             new = replace(new, status="unknown")
         (fresh if old is None else changed).append(new)
-        if old is not None and old.kind != new.kind:
-            fleet_installed.forget(tx, context.place.scope, f"{old.kind}:{vmid}")
         if old is not None and body.get("has_entrypoint") and not bodies.get(vmid, {}).get("has_entrypoint"):
             from_images[new.id] = f"lxc:{vmid}"
         changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
     inventory_store.add_guests(tx, fresh)
     inventory_store.change_guests(tx, changed)
+    changes += succession.after_report(tx, source, found, context.now)
     left_alone.forget_updates(tx, context.place.scope, from_images)
     view: dict[int, Any] = {**known, **{row.vmid: row for row in (*fresh, *changed)}}
     changes += _statuses(tx, context, view, reported.keys())
     _mark_unknown(tx, context, view, nodes)
     changes += _listed(tx, context)
     return changes, _is_incomplete(context, view)
+
+
+def _source(context: MergeContext) -> Source:
+    everywhere, on_node = complete_list(context), context.report.guests
+
+    def lacks(guest: Record) -> bool:
+        if everywhere is not None:
+            return guest.vmid not in everywhere
+        return on_node is not None and guest.node == context.report.node and guest.vmid not in on_node
+
+    place = context.place
+    return Source(team_id=place.team_id, scope=place.scope, agent_id=context.agent.id, at=context.at, lacks=lacks)
 
 
 def _has_newer_report(context: MergeContext, guest: Any) -> bool:
@@ -255,12 +273,8 @@ def guest_row(
 ) -> Guest:
     """Return a guest's row that replaces ``old`` if given; None in a body means unknown and keeps the old value."""
     kind = "lxc" if isinstance(report, LxcReport) else "qemu"
-    same = old if old is not None and old.kind == kind else None
-    status = same.status if same is not None and report.status == "unknown" else report.status
-    moved = same is not None and same.node != report.node
-    exclusion = None
-    if same is not None:
-        exclusion = stored_exclusion.after_report(same.exclusion, body, is_renamed=same.name != report.name)
+    status = old.status if old is not None and report.status == "unknown" else report.status
+    moved = old is not None and old.node != report.node
     return Guest(
         id=old.id if old is not None else f"guest-{uuid.uuid4()}",
         team_id=place.team_id,
@@ -275,18 +289,18 @@ def guest_row(
         tags=report.tags,
         body=body,
         reported_by=agent.id,
-        # The VMID may belong to a new guest of the other kind, which is a creation and no migration.
-        created_at=same.created_at if same is not None else now,
+        created_at=old.created_at if old is not None else now,
         updated_at=now,
-        moved_at=now if moved else same.moved_at if same is not None else None,
+        moved_at=now if moved else old.moved_at if old is not None else None,
         told_at=at,
         # For a new guest it is unknown since when it has this status.
-        state_since=None if same is None else same.state_since if same.status == status else now,
-        unknown_since=same.unknown_since if same is not None and report.status == "unknown" else None,
-        pool=report.pool if report.pool is not None else same.pool if same is not None else None,
-        lock=report.lock if report.lock is not None else same.lock if same is not None else None,
-        template=report.template if report.template is not None else same.template if same is not None else None,
-        exclusion=exclusion,
+        state_since=None if old is None else old.state_since if old.status == status else now,
+        unknown_since=old.unknown_since if old is not None and report.status == "unknown" else None,
+        pool=report.pool if report.pool is not None else old.pool if old is not None else None,
+        lock=report.lock if report.lock is not None else old.lock if old is not None else None,
+        template=report.template if report.template is not None else old.template if old is not None else None,
+        exclusion=old.exclusion if old is not None else None,
+        set_back_at=old.set_back_at if old is not None else None,
     )
 
 
@@ -296,8 +310,6 @@ def of_guest(scope: Scope | None, old: Any, new: Guest, before: Body, after: Bod
     if old is None:
         known_before = scope is None or scope.listed_at is None or new.vmid in scope.undescribed
         return [] if known_before else created
-    if old.kind != new.kind:
-        return [*([] if old.gone_at else [fleet_events.for_guest("guest.destroyed", old)]), *created]
     return fleet_events.of_guest(old, new, before, after) if old.gone_at is None else created
 
 
@@ -315,14 +327,13 @@ def merge_guest_list(
     inventory_store.mark_guests(tx, [row.id for row in returned], gone_at=None)
     for guest in lost:
         fleet_installed.forget(tx, place.scope, f"{guest.kind}:{guest.vmid}")
-        if guest.exclusion is not None:
-            inventory_store.mark_guests(tx, [guest.id], exclusion=stored_exclusion.as_gone(guest.exclusion))
+    notices = succession.after_loss(tx, place.team_id, [guest.id for guest in lost], now)
     first = scope.listed_at is None
     undescribed = listed - rows.keys() if first else listed.intersection(scope.undescribed) - rows.keys()
     row = replace(scope, listed_at=at, undescribed=sorted(undescribed))
     inventory_store.put_scope(tx, row, known=True)
     destroyed = [fleet_events.for_guest("guest.destroyed", row) for row in lost]
-    return [*destroyed, *(fleet_events.for_guest("guest.created", row) for row in returned)]
+    return [*destroyed, *notices, *(fleet_events.for_guest("guest.created", row) for row in returned)]
 
 
 def _listed(tx: Tx, context: MergeContext) -> list[Change]:

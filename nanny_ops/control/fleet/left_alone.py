@@ -18,7 +18,7 @@ from nanny_ops.control.fleet.store import evidence_store, patch_status_store, se
 from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, Evidence
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, ListedGuest
-from nanny_ops.control.fleet.stored_exclusion import StoredExclusion
+from nanny_ops.control.guests import stored_exclusion
 from nanny_ops.control.support.validators import tags
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.exclusion import TAG, Exclusion
@@ -26,7 +26,6 @@ from nanny_ops.protocol.kept_by import ADD_GUEST_AGENT, KeptBy
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pve.guest import is_agent_enabled
-from nanny_ops.protocol.text.clock import parse_stamp
 
 #: The names of systems for people: by the ID in os-release, by Proxmox VE's ostype, and by what a job calls them.
 NAMES = {
@@ -115,8 +114,8 @@ def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime
     if guest is None:
         return None
     has_tag = TAG in guest.tags.lower() and TAG in tags(guest.tags)  # the first test is far cheaper
-    stored = StoredExclusion(**guest.exclusion) if guest.exclusion else None
-    if stored is None or (stored.expires_at and parse_stamp(stored.expires_at) <= now):
+    stored = stored_exclusion.in_effect(guest.exclusion, now)
+    if stored is None:
         return Exclusion(has_tag=True) if has_tag else None
     return Exclusion(
         reason=stored.reason,

@@ -211,7 +211,7 @@ def _review(tx: Tx, claim: Claim, now: datetime) -> Claim | None:
 
 
 def _contest(tx: Tx, claim: Claim, now: datetime) -> Claim:
-    data_handover.give_back(tx, claim.agent_id, claim.holder_id, claim.node)
+    data_handover.give_back(tx, claim.agent_id, claim.holder_id, claim.node, now)
     node_claim_store.put(tx, claim := replace(claim, state="contested"))
     duplicate_service.flag(tx, claim.agent_id, duplicate_service.CLAIMED, now)
     query_service.ask(tx, [claim.holder_id], "proxmox", now)

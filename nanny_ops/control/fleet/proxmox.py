@@ -20,11 +20,13 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import admission, data_handover, guest_claim, inventory_merge, node_claim
+from nanny_ops.control.fleet import admission, data_handover, guest_claim, guest_record, inventory_merge, node_claim
 from nanny_ops.control.fleet.cluster import identify
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.inventory_store import Scope
+from nanny_ops.control.guests import succession
+from nanny_ops.control.guests.recognition import Source
 from nanny_ops.errors import Conflict, RateLimited
 from nanny_ops.protocol.pve.inventory import GuestUsage, NodeUsage
 from nanny_ops.protocol.pve.proxmox import ClusterReport, LxcReport, NodeReport, QemuReport
@@ -56,7 +58,7 @@ def ingest_cluster(
     _begin(tx, agent, now)
     if not _may_join(tx, agent, report, now):
         return  # an error would undo the claim
-    known = identify(tx, agent, report)
+    known = identify(tx, agent, report, now)
     body = body | {"cluster_id": known.cluster_id} if known else body
     if (
         too_soon is not None
@@ -68,7 +70,7 @@ def ingest_cluster(
     joined = proxmox_store.known_cluster(tx, agent.team_id, report.cluster_id, report.cluster_name)
     if joined is None:
         return
-    join(tx, agent.id, joined.id)
+    join(tx, agent.id, joined.id, now)
     place = Place(agent.team_id, joined.id, joined.id, report.cluster_name)
     if report.guests is not None:
         changes += inventory_merge.merge_guest_list(tx, place, _scope(tx, place, now), report.guests, now, now)
@@ -105,10 +107,10 @@ def cluster_row(
     )
 
 
-def join(tx: Tx, agent_id: str, cluster_pk: str) -> None:
+def join(tx: Tx, agent_id: str, cluster_pk: str, now: datetime) -> None:
     """Assign an agent to a cluster, and move its earlier data there."""
     data_handover.move(tx, agent_id, cluster_pk)
-    data_handover.merge_scope(tx, agent_id, cluster_pk, cluster_pk)
+    data_handover.merge_scope(tx, agent_id, cluster_pk, cluster_pk, now)
 
 
 def ingest_node(
@@ -180,16 +182,21 @@ def ingest_guest(
     known = proxmox_store.known_guest(tx, place.scope, report.vmid)
     if known is not None and known.node != report.node and guest_claim.witness(tx, place.scope, known, agent.id, now):
         return
-    fresh = inventory_merge.guest_row(place, agent, report, body, now, now, known)
-    unchanged = known is not None and (known.kind, known.body, known.gone_at) == (fresh.kind, body, None)
-    if too_soon is not None and unchanged:
+    if too_soon is not None and known is not None and (known.body, known.gone_at) == (body, None):
         raise too_soon
-    proxmox_store.put(tx, fresh, known=known is not None)
+    source = Source(team_id=place.team_id, scope=place.scope, agent_id=agent.id, at=now)
+    found, changes = guest_record.recognise(tx, source, {report.vmid: (report, body)}, now)
+    if found.guests[report.vmid].has_arrived:
+        known = proxmox_store.known_guest(tx, place.scope, report.vmid)
+    fresh = inventory_merge.guest_row(place, agent, report, body, now, now, known)
+    proxmox_store.put(tx, guest_record.with_identity(fresh, found.guests[report.vmid]), known=known is not None)
     if observe is not None and isinstance(report, LxcReport):
         observe(tx, Uptimes(place.scope, [report], [], now, now))
     before = known.body if known is not None else {}
     scope = inventory_store.scope(tx, place.scope)
-    fleet_events.emit(tx, place, inventory_merge.of_guest(scope, known, fresh, before, body), now)
+    changes += inventory_merge.of_guest(scope, known, fresh, before, body)
+    changes += succession.after_report(tx, source, found, now)
+    fleet_events.emit(tx, place, changes, now)
 
 
 def _begin(tx: Tx, agent: HostAgent, now: datetime) -> None:

@@ -221,9 +221,11 @@ def _candidates(
     for agent in by_id.values():
         yield _host(agent, homes.get(agent.id, agent.hostname), known)
     first = requested[0] if requested else Select()
-    vmids = [] if first.ranges else first.vmids
+    vmids = [] if first.ranges or first.guest_ids else first.vmids
     guests = _narrow(selection_store.guest_summaries(tx, teams, gone=True, vmids=vmids, tags=first.tags), first)
     for guest in sorted(guests, key=lambda candidate: (candidate.scope, candidate.node, candidate.vmid)):
+        if guest.former_scope is not None:  # its VMID stands for another guest
+            continue
         agent_ = reporters.get((guest.scope, guest.node))
         if agent_ is None and guest.reported_by not in homes:  # an agent that reports single guests is on their node
             agent_ = by_id.get(guest.reported_by)
@@ -292,8 +294,9 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
         yield candidate.agent is not None and bool(
             {candidate.agent.id, candidate.agent.hostname}.intersection(wanted.agents)
         )
-    if wanted.vmids or ranges:
-        yield _in(candidate, wanted.vmids, ranges)
+    if wanted.vmids or wanted.guest_ids or ranges:
+        has_id = candidate.guest is not None and candidate.guest.id in wanted.guest_ids
+        yield has_id or _in(candidate, wanted.vmids, ranges)
     if wanted.names:
         yield _is_named(candidate.name, wanted.names)
     if wanted.tags:

@@ -7,11 +7,11 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import left_alone, stored_exclusion
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
-from nanny_ops.control.fleet.stored_exclusion import StoredExclusion
+from nanny_ops.control.guests.stored_exclusion import StoredExclusion
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
@@ -38,7 +38,6 @@ def exclude(tx: Tx, person: Person, guest_id: str, request: ExclusionRequest, no
         expires_at=_end(request.expires_at, now),
         created_by=person.id,
         created_at=stamp(now),
-        mac_address=stored_exclusion.mac_address(guest.body),
     )
     inventory_store.mark_guests(tx, [guest.id], exclusion=asdict(stored))
     detail = {"name": guest.name, "vmid": guest.vmid, "reason": reason, "expires_at": stored.expires_at or ""}

@@ -37,6 +37,7 @@ HAPPENED = {
     "control_plane.moved": "address changed",
     "exception.added": "hold added",
     "exception.removed": "hold removed",
+    "guest.notice": "check its patch settings",
     "guest.template": "guest became a template",
     "node.online": "node online again",
     "node.resting": "node paused after repeated failures",

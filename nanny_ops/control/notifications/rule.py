@@ -31,7 +31,14 @@ RECOVERIES = {
 }
 #: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
 FAILURES = ("failed", ".missed", ".blocked", "patch.waiting")
-WARNINGS = (".overrun", ".approval_requested", "security.waiting", "control_plane.moved", "snapshot.found")
+WARNINGS = (
+    ".overrun",
+    ".approval_requested",
+    "security.waiting",
+    "control_plane.moved",
+    "guest.notice",
+    "snapshot.found",
+)
 #: Events that a reboot of a node causes, and for how long after its end; the cluster's next inventory may be that late.
 REBOOT_EVENTS = {
     **dict.fromkeys(("node.offline", "quorum.lost"), timedelta(seconds=30)),

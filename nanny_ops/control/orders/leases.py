@@ -17,7 +17,7 @@ from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.orders import lifecycle, parent
+from nanny_ops.control.orders import lifecycle, parent, relocation
 from nanny_ops.control.orders.capacity import Bounds
 from nanny_ops.control.orders.order_kind import WAITS, find
 from nanny_ops.control.orders.store import lease_store, order_store
@@ -81,7 +81,8 @@ def acknowledge(
     if status is Status.RUNNING:
         return _retry_reply(tx, order, ack.claim, now)
     kind = find(order.kind)
-    if (left := kind.divert(tx, order, now)) is not None:
+    divert = relocation.leave if order.guest_id else kind.divert  # its VMID may be another guest's now
+    if (left := divert(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
     order, reason = kind.on_start_request(tx, order, now)
     if order.status in ENDED:

@@ -6,6 +6,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import guest_kind, parse_guest
 
@@ -20,6 +21,16 @@ class Target:
     name: str = HOST
     vmid: int | None = None
     guest: Guest | None = None
+
+
+def guest_of(tx: Tx, order: StoredOrder, agent: Agent | None) -> Guest | None:
+    """Return the guest that an order of this agent was for, wherever it is now; None if its team has no such guest."""
+    if order.guest_id is not None:
+        return proxmox_store.guest(tx, order.guest_id, [order.team_id])
+    if agent is None or order.vmid is None:
+        return None
+    guest = proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid)
+    return guest if guest is not None and guest.team_id == order.team_id else None
 
 
 def find(tx: Tx, agent: Agent, vmid: str | int, lxc_id: str = "") -> Target:

@@ -224,6 +224,8 @@ def _remember(
     is_void: bool,
 ) -> None:
     """Store what a result says about its target; ``changes`` is None if it has no list of packages."""
+    if ended.guest_id is not None:  # a late result: the disk that it describes no longer has this VMID
+        return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
     snapshot_update.remember(tx, ended, metadata.report, now)

@@ -16,6 +16,7 @@ from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.target import guest_of
 from nanny_ops.control.patching import package
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
@@ -217,7 +218,10 @@ def _emit_restart(tx: Tx, order: StoredOrder, before: Upkeep, after: Upkeep, now
 
 
 def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:
-    """Return the key of an order's target."""
+    """Return the key of an order's target, wherever that is now."""
     agent = agent_store.find(tx, order.agent_id)
+    if order.guest_id is not None:
+        guest = guest_of(tx, order, agent)
+        return (guest.scope, f"{guest.kind}:{guest.vmid}") if guest else (order.guest_id, order.target)
     scope = (agent.cluster_pk if agent else None) or order.agent_id
     return scope, target_key(order.agent_id, order.target)

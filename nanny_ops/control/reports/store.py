@@ -14,13 +14,14 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.schedule import offline_orders, schedule_runs
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import target_key
+from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
-_GUEST = select(func.max(guests.c.name)).where(guests.c.scope == _SCOPE, guests.c.vmid == operations.c.vmid)
+_GUEST = select(guests.c.name).where(guests.c.id == guest_orders.GUEST_ID)
 _WITH_AGENTS = operations.join(agents, agents.c.id == operations.c.agent_id)
 _MODE = operations.c.request["mode"].as_string()
 _MODE_OF_POLICY = operations.c.request["policy"]["mode"].as_string()

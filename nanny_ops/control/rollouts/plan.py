@@ -86,6 +86,8 @@ class Plan:
         policy = _without_defaults(vars(self.request.policy), LATER_POLICY)
         given = {field.name: getattr(self.request, field.name) for field in fields(RolloutTerms)}
         given = _without_defaults(given, LATER_TERMS) | {"rings": rings, "policy": policy}
+        for part in ("select", "exclude"):
+            given[part] = _without_defaults(vars(given[part]), {"guest_ids": []})
         terms = [(name, value) if name in LATER_TERMS else value for name, value in given.items()]
         targets = [
             (

@@ -32,7 +32,7 @@ class Targets:
         """Yield those that a schedule selects, whatever their status and updates are today."""
         wanted, unwanted = (replace(select, updates="") for select in selections(request))
         candidates = self._all
-        if wanted.vmids and not wanted.ranges:
+        if wanted.vmids and not (wanted.ranges or wanted.guest_ids):
             candidates = [candidate for vmid in wanted.vmids for candidate in self._by_vmid.get(vmid, ())]
         return selection.matching(candidates, wanted, unwanted)
 

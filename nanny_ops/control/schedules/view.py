@@ -9,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.fleet.store import selection_store
+from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
@@ -72,15 +73,20 @@ def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
 
 
 def _guest_names(tx: Tx, schedule: schedule_store.Schedule) -> dict[str, str]:
-    """Return the names by VMID; guests of several clusters may share one."""
-    vmids = {*schedule.definition.select.vmids, *schedule.definition.exclude.vmids}
+    """Return the names by VMID and by id; guests of several clusters may share a VMID."""
+    wanted, unwanted = schedule.definition.select, schedule.definition.exclude
+    by_id = {
+        record.id: f"{record.name} (gone)" if record.gone_at else f"{record.label} on {record.node}"
+        for record in record_store.with_ids(tx, schedule.team_id, [*wanted.guest_ids, *unwanted.guest_ids])
+    }
+    vmids = {*wanted.vmids, *unwanted.vmids}
     if not vmids:
-        return {}
+        return by_id
     names: dict[str, list[str]] = {}
     for guest in selection_store.guest_summaries(tx, [schedule.team_id], vmids=vmids):
         if guest.name:
             names.setdefault(str(guest.vmid), []).append(guest.name)
-    return {vmid: "/".join(some) for vmid, some in names.items()}
+    return {vmid: "/".join(some) for vmid, some in names.items()} | by_id
 
 
 def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:

@@ -124,7 +124,7 @@ def differences(old: Schedule, new: Schedule) -> list[str]:
 
 def _numbers(select: Select, names: Mapping[str, str]) -> list[str]:
     guests = [f"{names[vmid]} ({vmid})" if vmid in names else vmid for vmid in map(str, select.vmids)]
-    return [*guests, *select.ranges]
+    return [*guests, *(names.get(key, key) for key in select.guest_ids), *select.ranges]
 
 
 def _criteria(select: Select, without: str = "") -> Iterator[str]:

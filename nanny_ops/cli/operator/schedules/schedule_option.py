@@ -79,6 +79,8 @@ def apply_terms(request: dict[str, Any], typed: Mapping[str, Any], unset: Iterab
     for part, name in {field for option in options for field in _fields_of(option)}:
         holder = request[part] if part else request
         holder.pop(name, None)
+        if name == "vmids" and holder.get("guest_ids"):  # the option replaces all guests that were given by number
+            holder["guest_ids"] = []
         if (part, name) in new:
             holder[name] = new[part, name]
 

@@ -52,6 +52,7 @@ UNMOVED_TABLES = frozenset(
         "rollout_targets",
         "rollouts",
         "runs",
+        "schedule_runs",
         "schedules",
         "saved_references",
         "scripts",
@@ -115,6 +116,7 @@ def drop(tx: Tx, team_id: str) -> None:
 def move(tx: Tx, agent_ids: Collection[str], cluster_pk: str | None, old: str, new: str) -> None:
     """Move agents (all of a cluster, or one outside clusters) with all their data to another team."""
     scopes = [*agent_ids, *([cluster_pk] if cluster_pk else [])]
+    scopes += tx.connection.execute(select(guests.c.scope).where(guests.c.former_scope.in_(scopes))).scalars().all()
     _reassign_orders(tx, agent_ids)
     _move_events(tx, agent_ids, scopes, old, new)
     chosen = {name: _owned_by(table, agent_ids, scopes) for name, table in METADATA.tables.items()}

@@ -305,6 +305,9 @@ operations = Table(
     Index("ix_operations_team_id_kind_created_at", "team_id", "kind", "created_at"),
     Index("ix_operations_team_id_kind_agent_id_created_at", "team_id", "kind", "agent_id", "created_at"),
     Index("ix_operations_vmid", "vmid"),
+    # Set when its guest leaves ``vmid``; see ``guests.store.guest_orders``.
+    Column("guest_id", Id),
+    partial_index("ix_operations_guest_id", "guest_id", where="guest_id IS NOT NULL"),
     Index("ix_operations_status_expires_at", "status", "expires_at"),
 )
 

@@ -89,6 +89,11 @@ guests = Table(
     Column("template", Boolean),
     # A ``StoredExclusion``, also one that has expired.
     Column("exclusion", JSON(none_as_null=True)),
+    # Its ``Signs``. Once another guest has its VMID, ``scope`` is its own id, and ``former_scope`` says where it was.
+    Column("signs", JSON(none_as_null=True)),
+    Column("former_scope", Id),
+    # When a restore or a rollback of it was last noticed.
+    Column("set_back_at", Instant),
     UniqueConstraint("scope", "vmid"),
     Index("ix_guests_team_id_node", "team_id", "node"),
     Index("ix_guests_team_id_vmid_id", "team_id", "vmid", "id"),

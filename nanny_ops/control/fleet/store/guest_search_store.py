@@ -11,6 +11,7 @@ from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.protocol.operation import GOOD, Outcome
 
 
@@ -24,14 +25,9 @@ def distributions(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str |
 
 def last_patches(tx: Tx, ids: Sequence[str]) -> dict[str, datetime]:
     """Return when the last patch of each guest ended that installed its updates, or found none; by the guest's id."""
-    # Before a guest was created, another one may have had its VMID.
-    of_guest = (operations.c.vmid == guests.c.vmid) & (operations.c.created_at >= guests.c.created_at)
-    in_scope = (agents.c.id == operations.c.agent_id) & (
-        func.coalesce(agents.c.cluster_pk, agents.c.id) == guests.c.scope
-    )
     query = (
         select(guests.c.id, func.max(operations.c.finished_at))
-        .select_from(guests.join(operations, of_guest).join(agents, in_scope))
+        .select_from(guests.join(operations, guest_orders.of_joined_guest()))
         .where(operations.c.kind == "patch", operations.c.request["mode"].as_string() == "apply")
         .where(operations.c.outcome.in_(sorted({*GOOD, Outcome.PARTIAL})))
         .group_by(guests.c.id)

@@ -121,7 +121,7 @@ def guests_of(tx: Tx, key: str, *, node: str | None, vmids: Collection[int]) -> 
 
     Parsing a body costs more than reading the rest; use :func:`bodies_of` for them.
     """
-    light = select(*(column for column in guests.c if column.name != "body"))
+    light = select(*(column for column in guests.c if column.name not in {"body", "signs"}))
     condition = guests.c.scope == key
     if node is None:
         return {row.vmid: row for row in tx.connection.execute(light.where(condition))}
@@ -213,24 +213,24 @@ def _is_unmarked(table: Table, now: datetime) -> ColumnElement[bool]:
     return table.c.unknown_since.is_(None) & table.c.gone_at.is_(None) & is_unreported(table, now)
 
 
-def delete_abandoned(tx: Tx, before: datetime) -> int:
-    """Delete clusters and single nodes, with all their data, that have had no active agent since a time.
-
-    Return their number.
-    """
+def abandoned_scopes(tx: Tx, before: datetime) -> list[str]:
+    """Return the clusters and single nodes that have had no active agent since a time."""
     member = select(agents.c.id).where((agents.c.cluster_pk == clusters.c.id) & (agents.c.status != "revoked"))
     left = select(clusters.c.id).where((clusters.c.updated_at < before) & ~member.exists())
     reported = select(nodes.c.scope).where(nodes.c.scope == agents.c.id)
     standalone = select(agents.c.id).where(
         (agents.c.status == "revoked") & (agents.c.revoked_at < before) & reported.exists()
     )
-    found = [*tx.connection.execute(left).scalars(), *tx.connection.execute(standalone).scalars()]
-    for chunk in chunks(found):
+    return [*tx.connection.execute(left).scalars(), *tx.connection.execute(standalone).scalars()]
+
+
+def delete_abandoned(tx: Tx, keys: Sequence[str]) -> None:
+    """Delete clusters and single nodes with all their data."""
+    for chunk in chunks(keys):
         for table in (guests, nodes, storages, tasks, facts, snapshots, upkeep, scopes, reporters):
             tx.connection.execute(delete(table).where(table.c.scope.in_(chunk)))
         tx.connection.execute(update(agents).where(agents.c.cluster_pk.in_(chunk)).values(cluster_pk=None))
         tx.connection.execute(delete(clusters).where(clusters.c.id.in_(chunk)))
-    return len(found)
 
 
 def chunks(values: Sequence[Any]) -> Iterator[Sequence[Any]]:

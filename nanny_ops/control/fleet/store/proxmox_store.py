@@ -116,6 +116,9 @@ class Guest:
     lock: str | None = None
     template: bool | None = None
     exclusion: dict[str, Any] | None = None
+    signs: dict[str, Any] | None = None
+    former_scope: str | None = None
+    set_back_at: datetime | None = None
 
 
 def lock(tx: Tx) -> None:
@@ -224,7 +227,7 @@ def rescope(tx: Tx, old: str, new: str, cluster_pk: str | None) -> None:
             tx.connection.execute(delete(table).where(table.c.id == second["id"]))
             kept = {"id": first["id"], "created_at": first["created_at"], "scope": new, "cluster_pk": cluster_pk}
             if table is guests:
-                kept["exclusion"] = first["exclusion"] or second["exclusion"]
+                kept["exclusion"] = first["exclusion"]
             _change(tx, table, first["id"], **{**newest, **kept})
 
 

@@ -43,6 +43,7 @@ class GuestSummary(NamedTuple):
     pool: str | None
     template: bool | None
     exclusion: dict[str, Any] | None = None
+    former_scope: str | None = None
 
 
 _SUMMARIZE = attrgetter(*GuestSummary._fields)

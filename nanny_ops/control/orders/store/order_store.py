@@ -11,6 +11,7 @@ from sqlalchemy import ColumnElement, Executable, Row, bindparam, func, insert, 
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.protocol.operation import MOVES, OPEN, AnyKind, Status
 
 T = TypeVar("T")
@@ -96,6 +97,8 @@ class StoredOrder:
     outcome: str | None = None
     reason: str = ""
     vmid: int | None = None
+    #: Set once its guest has left that VMID, which then stands for another guest or for none.
+    guest_id: str | None = None
     script_id: str | None = None
     result: dict[str, Any] | None = field(default=None)
     delivered_at: datetime | None = None
@@ -226,7 +229,7 @@ def page(
     """Return a page of one kind or of all, newest first, and how many there are.
 
     Filters are columns, or ``mode`` of the request, that must equal a value; for ``id`` a prefix is enough, and
-    ``batch_id`` may also name a parent, as in the API.
+    ``batch_id`` may also name a parent, as in the API. ``vmid`` stands for the guest that has it now.
     """
     chosen: ColumnElement[bool] = operations.c.team_id.in_(teams)
     if kind is not None:
@@ -236,6 +239,8 @@ def page(
         chosen &= or_(*(operations.c.id.startswith(f"{prefix}{typed}", autoescape=True) for prefix in prefixes))
     if key := filters.pop("batch_id", ""):
         chosen &= placed_with([key])
+    if (vmid := filters.pop("vmid", None)) is not None:
+        chosen &= guest_orders.of_vmid(vmid)
     for name, value in filters.items():
         column = operations.c.request["mode"].as_string() if name == "mode" else operations.c[name]
         chosen &= column == value

@@ -11,14 +11,14 @@ from nanny_ops.protocol.pve.inventory import UNNAMED
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _MOVED = (guests.c.node != reporters.c.node) & (reporters.c.node != UNNAMED) & guests.c.unknown_since.is_(None)
+_FOLLOWS = operations.c.kind.in_(bindparam("kinds", expanding=True)) & or_(guests.c.gone_at.is_not(None), _MOVED)
 #: Built once, since each claim and each sweep uses them.
 _MISPLACED = (
     select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at", "scope")))
     .join(agents, agents.c.id == operations.c.agent_id)
-    .join(reporters, reporters.c.agent_id == agents.c.id)
-    .join(guests, (guests.c.scope == _SCOPE) & (guests.c.vmid == operations.c.vmid))
-    .where(operations.c.kind.in_(bindparam("kinds", expanding=True)) & operations.c.status.in_(NOT_STARTED))
-    .where(or_(guests.c.gone_at.is_not(None), _MOVED))
+    .outerjoin(reporters, reporters.c.agent_id == agents.c.id)
+    .outerjoin(guests, (guests.c.scope == _SCOPE) & (guests.c.vmid == operations.c.vmid))
+    .where(operations.c.status.in_(NOT_STARTED), operations.c.guest_id.is_not(None) | _FOLLOWS)
     .order_by(operations.c.created_at, operations.c.id)
     .limit(bindparam("most"))
 )
@@ -32,16 +32,20 @@ def list_misplaced(
 
     With ``order_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
     report their node, and guests whose node is unknown.
+    An order of any kind is returned if its guest has lost its VMID.
     """
     found = _ONE_MISPLACED if order_id else _MISPLACED
-    strays = []
+    strays: list[tuple[StoredOrder, str, str | None]] = []
     for row in tx.connection.execute(
         tx.held(found, pass_over=True, of=operations), {"id": order_id, "kinds": kinds, "most": limit}
     ):
         values = dict(row._mapping)
         node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")
-        located = None if gone is not None else _agent_on(tx, place, node)
-        strays.append((StoredOrder(**values), "" if gone is not None else node, located))
+        order = StoredOrder(**values)
+        if gone is not None or order.guest_id is not None:
+            strays.append((order, "", None))
+        else:
+            strays.append((order, node, _agent_on(tx, place, node)))
     return strays
 
 

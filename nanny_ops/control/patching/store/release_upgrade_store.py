@@ -22,6 +22,7 @@ def ended(
         chosen &= operations.c.finished_at < until
     if target:
         chosen &= (operations.c.target == target) & (func.coalesce(agents.c.cluster_pk, agents.c.id) == scope)
+        chosen &= operations.c.guest_id.is_(None)
     query = select(operations).join_from(operations, agents).where(chosen & IS_UPGRADE)
     rows = tx.connection.execute(query.order_by(operations.c.finished_at).limit(MAX_ROWS))
     return [StoredOrder(**row._mapping) for row in rows]

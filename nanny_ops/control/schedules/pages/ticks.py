@@ -61,7 +61,7 @@ def ticked(guests: Sequence[Choice], select: Select, exclude: Select) -> list[st
 
 def has_rule(request: ScheduleRequest) -> bool:
     """Return whether a schedule selects or excludes by more than the VMIDs that ticks stand for."""
-    return any(replace(part, vmids=[]) != Select() for part in (request.select, request.exclude))
+    return any(replace(part, vmids=[], guest_ids=[]) != Select() for part in (request.select, request.exclude))
 
 
 def apply(sent: FormData, guests: Sequence[Choice], select: Select, exclude: Select) -> tuple[Select, Select]:
@@ -75,18 +75,17 @@ def apply(sent: FormData, guests: Sequence[Choice], select: Select, exclude: Sel
     added = after - before
     removed = before - after
     wanted = (_matching(guests, select, exclude) | added) - removed
-    exclude = replace(exclude, vmids=_without(exclude.vmids, _vmids(guests, added)))
+    left_out = _named(guests, exclude) - added
     if FUTURE in removed:
-        select = Select(vmids=_vmids(guests, wanted), clusters=select.clusters)
+        select = _naming(guests, Select(clusters=select.clusters), wanted)
     elif FUTURE in added:
-        select = replace(select, vmids=[])
-        unwanted = _matching(guests, select, exclude) - wanted
-        exclude = replace(exclude, vmids=_with(exclude.vmids, _vmids(guests, unwanted)))
+        select = replace(select, vmids=[], guest_ids=[])
+        left_out |= _matching(guests, select, exclude) - wanted
     elif _is_list(select):
-        kept = _without(select.vmids, _vmids(guests, removed))
-        select = replace(select, vmids=_with(kept, _vmids(guests, added)))
+        select = _naming(guests, select, (_named(guests, select) | added) - removed)
     else:
-        exclude = replace(exclude, vmids=_with(exclude.vmids, _vmids(guests, removed)))
+        left_out |= removed
+    exclude = _naming(guests, exclude, left_out)
     _check(guests, wanted, _matching(guests, select, exclude))
     return select, exclude
 
@@ -99,16 +98,13 @@ def _check(guests: Sequence[Choice], wanted: set[str], matching: set[str]) -> No
         if (guest.id in wanted) == (guest.id in matching):
             continue
         name = f"{guest.candidate.name} ({guest.vmid})"
-        if sum(other.vmid == guest.vmid for other in guests) > 1:
-            problem = f"A guest of another cluster has the same VMID as {name}. Choose between them by tag or node."
-        else:
-            problem = f"A rule leaves {name} out. Change it under 'Select by tag, name, pool or node'."
+        problem = f"A rule leaves {name} out. Change it under 'Select by tag, name, pool or node'."
         raise ValidationFailed(problem, field=FIELD)
 
 
 def _is_list(select: Select) -> bool:
     """Return whether a selection names its guests, so that it takes none that is added later."""
-    return bool(select.vmids) and not select.ranges
+    return bool(select.vmids or select.guest_ids) and not select.ranges
 
 
 def _matching(guests: Sequence[Choice], select: Select, exclude: Select) -> set[str]:
@@ -116,13 +112,16 @@ def _matching(guests: Sequence[Choice], select: Select, exclude: Select) -> set[
     return {candidate.guest.id for candidate in found if candidate.guest}
 
 
-def _vmids(guests: Sequence[Choice], ids: set[str]) -> list[int]:
-    return sorted({guest.vmid for guest in guests if guest.id in ids})
+def _named(guests: Sequence[Choice], part: Select) -> set[str]:
+    return {guest.id for guest in guests if guest.vmid in part.vmids or guest.id in part.guest_ids}
 
 
-def _with(vmids: list[int], more: list[int]) -> list[int]:
-    return list(dict.fromkeys([*vmids, *more]))
-
-
-def _without(vmids: list[int], fewer: list[int]) -> list[int]:
-    return [vmid for vmid in vmids if vmid not in fewer]
+def _naming(guests: Sequence[Choice], part: Select, ids: set[str]) -> Select:
+    """Return a part that names just these guests of the list: by VMID, unless another cluster's guest has that too."""
+    chosen = [guest for guest in guests if guest.id in ids]
+    of_others = {guest.vmid for guest in guests if guest.id not in ids}
+    vmids = dict.fromkeys([*part.vmids, *sorted(guest.vmid for guest in chosen)])
+    listed = {guest.id for guest in guests}
+    guest_ids = [key for key in part.guest_ids if key not in listed]
+    guest_ids += [guest.id for guest in chosen if guest.vmid in of_others]
+    return replace(part, vmids=[vmid for vmid in vmids if vmid not in of_others], guest_ids=guest_ids)

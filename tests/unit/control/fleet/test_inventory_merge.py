@@ -11,7 +11,7 @@ from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import inventory_merge
 from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest
-from nanny_ops.protocol.pve.proxmox import LxcReport, QemuReport
+from nanny_ops.protocol.pve.proxmox import LxcReport
 from nanny_ops.protocol.text.clock import EPOCH, from_micros
 from tests.unit.control.fleet.site import Site
 
@@ -38,13 +38,6 @@ def test_state_since_changes_only_with_the_status() -> None:
     assert stopped.state_since == row(stopped, 12, status="stopped").state_since == 9
     unknown = row(stopped, 12, status="unknown")
     assert (unknown.status, unknown.state_since) == ("stopped", 9)
-
-
-def test_vmid_reused_by_another_guest_kind_resets_its_data() -> None:
-    first = row(pool="p")
-    told = QemuReport(name="vm", qemu_id="qemu/1", status="stopped", vmid=1, node="pve2")
-    other = inventory_merge.guest_row(PLACE, AGENT, told, {}, from_micros(9), from_micros(9), first)
-    assert (other.id, other.created_at, other.moved_at, other.pool) == (first.id, from_micros(9), None, None)
 
 
 @pytest.mark.parametrize(

@@ -128,7 +128,8 @@ def test_a_number_used_again_by_the_other_kind_is_a_new_guest(fleet: Fleet) -> N
     fleet.says(agent, lxc(101, "pve1"))
     fleet.says(agent, QemuReport(name="vm", qemu_id="qemu/101", status="running", vmid=101, node="pve2"))
     found = fleet.guests()
-    assert [(one.kind, one.moved_at, one.created_at) for one in found] == [("qemu", None, fleet.now)]
+    assert [(one.kind, one.moved_at, one.created_at) for one in found if not one.gone_at] == [("qemu", None, fleet.now)]
+    assert [one.kind for one in found if one.gone_at] == ["lxc"]
 
 
 @pytest.mark.parametrize("in_cluster", [True, False])

@@ -1,0 +1,143 @@
+"""Decide whether a reported guest is a known one, that one set back, a copy of it, or new. Only this module does.
+
+Proxmox VE gives a guest no lasting identity: VMIDs are used again, and a restore may choose any. Each sign can also
+mislead, since names repeat and admins reuse MAC addresses. So it takes two signs to join a guest to a known record,
+and one alone leaves the case unclear.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from nanny_ops.control.guests.signs import Signs
+from nanny_ops.protocol.pve.guest import GuestTasks
+
+
+class Identity(StrEnum):
+    """What a reported guest is."""
+
+    #: It continues a known record.
+    SAME = "same"
+    #: The same, but restored or rolled back, so that its packages are no longer known.
+    SET_BACK = "set_back"
+    #: It has a record of its own, which begins with what the admin has said of the original.
+    COPY = "copy"
+    #: It is treated as a copy, and the admin is asked.
+    UNCLEAR = "unclear"
+    #: It has a record of its own, which begins empty.
+    NEW = "new"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Known:
+    """A stored guest of the same kind, as seen from the place of the reported one."""
+
+    id: str
+    signs: Signs
+    #: Whether it is no longer where it was.
+    has_left: bool = False
+    #: Whether it was last under this VMID, and whether in this cluster.
+    has_vmid: bool = False
+    is_near: bool = True
+
+
+@dataclass(frozen=True)
+class Decision:
+    """An identity, with the ids of the guests that it refers to; for a new guest, those that it resembles."""
+
+    identity: Identity
+    others: tuple[str, ...] = ()
+
+    @property
+    def continued(self) -> str:
+        """Return the id of the record that the guest continues; empty if it gets its own."""
+        return self.others[0] if self.identity in {Identity.SAME, Identity.SET_BACK} else ""
+
+
+@dataclass(frozen=True)
+class _Evidence:
+    """The comparison of a reported guest with one known guest."""
+
+    known: Known
+    #: The names of the signs that agree, and of those that differ.
+    agreeing: frozenset[str]
+    differing: frozenset[str]
+    #: The last of created, restored and destroyed that is not accounted for; else empty.
+    origin: str
+
+    @property
+    def weight(self) -> int:
+        """Return the number of signs that it is that guest. A restore or the VMID only supports another sign."""
+        is_unchanged_in_place = self.known.has_vmid and not self.differing
+        is_supported = is_unchanged_in_place or (self.origin == "restored" and self.known.is_near)
+        return len(self.agreeing) + 1 if self.agreeing and is_supported else len(self.agreeing)
+
+
+def decide(signs: Signs, tasks: GuestTasks, known: Sequence[Known]) -> Decision:
+    """Return what a reported guest is; ``tasks`` are the last ones under its VMID."""
+    compared = [_compare(signs, tasks, guest) for guest in known]
+    for evidence in compared:
+        if _has_stayed(evidence):
+            went_back = evidence.origin == "restored" or tasks.rolled_back_at > evidence.known.signs.since
+            return Decision(Identity.SET_BACK if went_back else Identity.SAME, (evidence.known.id,))
+    if matches := [evidence for evidence in compared if evidence.weight >= 2 and evidence.origin != "created"]:
+        return _of_matches(matches)
+    if possible := [evidence for evidence in compared if _is_possible(evidence)]:
+        return Decision(Identity.UNCLEAR, _ids(possible))
+    similar = [evidence for evidence in compared if evidence.agreeing and evidence.known.is_near]
+    return Decision(Identity.NEW, _ids(similar))
+
+
+def _compare(signs: Signs, tasks: GuestTasks, known: Known) -> _Evidence:
+    pairs = {
+        "name": (signs.name, known.signs.name),
+        "mac_address": (signs.mac_address, known.signs.mac_address),
+        "uuid": (signs.uuid, known.signs.uuid),
+    }
+    agreeing = frozenset(name for name, (new, old) in pairs.items() if new and new == old)
+    differing = frozenset(name for name, (new, old) in pairs.items() if new and old and new != old)
+    at, origin = max((tasks.created_at, "created"), (tasks.restored_at, "restored"))
+    if tasks.destroyed_at > at:
+        at, origin = tasks.destroyed_at, "destroyed"
+    if at <= known.signs.since:
+        origin = ""
+    if signs.ctime and known.signs.ctime and signs.ctime != known.signs.ctime:
+        origin = "created"
+    return _Evidence(known, agreeing, differing, origin)
+
+
+def _has_stayed(evidence: _Evidence) -> bool:
+    """Return whether a guest has kept its VMID throughout. It may have a new name or new hardware, but not both."""
+    if not evidence.known.has_vmid or evidence.known.has_left or evidence.origin in {"created", "destroyed"}:
+        return False
+    if evidence.agreeing:
+        return True
+    return not evidence.differing > {"name"}
+
+
+def _of_matches(matches: Sequence[_Evidence]) -> Decision:
+    rank = max((evidence.weight, evidence.known.has_vmid) for evidence in matches)
+    best = [evidence for evidence in matches if (evidence.weight, evidence.known.has_vmid) == rank]
+    if len(best) > 1:
+        return Decision(Identity.UNCLEAR, _ids(best))
+    (match,) = best
+    if not (match.known.has_left or match.known.has_vmid):
+        return Decision(Identity.COPY, _ids(best))
+    has_only_moved = not match.known.is_near and match.origin != "restored"
+    return Decision(Identity.SAME if has_only_moved else Identity.SET_BACK, _ids(best))
+
+
+def _is_possible(evidence: _Evidence) -> bool:
+    """Return whether the evidence is too weak to join two guests, but too strong to drop the admin's word."""
+    if evidence.origin == "created":  # rebuilt to stand in for the other, or made around its disk
+        return len(evidence.agreeing) >= 2
+    if evidence.agreeing - {"name"}:
+        return True
+    if evidence.origin == "restored":
+        return bool(evidence.agreeing) or evidence.known.has_vmid
+    # The clone of a container has the name of its source unless it is given another.
+    return bool(evidence.agreeing) and (evidence.known.has_left or evidence.known.has_vmid)
+
+
+def _ids(compared: Sequence[_Evidence]) -> tuple[str, ...]:
+    return tuple(evidence.known.id for evidence in compared)

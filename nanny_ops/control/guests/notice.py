@@ -1,0 +1,77 @@
+"""The messages that tell the admin for which guest a word holds now. Each is the event ``guest.notice``."""
+
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.fleet_events import Change
+from nanny_ops.control.guests.admin_word import Word
+from nanny_ops.control.guests.identity import Identity
+from nanny_ops.control.guests.store.record_store import Record
+
+KIND = "guest.notice"
+
+
+def kept(identity: Identity, guest: Record, before: Record, word: Word) -> Change:
+    """Say that the word on a known guest holds for a guest with another place, name or tags."""
+    if identity is Identity.UNCLEAR:
+        opening = (
+            f"Is {guest.label} the guest that was known as {before.label}? That is unclear, so it is treated alike"
+        )
+    elif identity is Identity.COPY:
+        opening = f"{guest.label} is a copy of {before.label}, and is treated alike"
+    elif guest.label != before.label:
+        opening = f"{before.label} is now {guest.label}, and keeps its settings"
+    else:
+        opening = f"{guest.label} was restored, rolled back or moved, and keeps its settings"
+    advice = f"If that is not wanted: {'; '.join(_to_end(word, guest))}"
+    return _change(identity, guest, before, f"{opening}: {_describe(word)}. {advice}")
+
+
+def not_inherited(guest: Record, other: Record, word: Word) -> Change:
+    """Say that the word on a guest does not hold for one that has its VMID or its name."""
+    reason = (
+        f"{guest.label} is another guest than {other.label} of {other.node}, and does not get its settings: "
+        f"{_describe(word)}. If they should apply: {'; '.join(_to_repeat(word, guest))}"
+    )
+    return _change(Identity.NEW, guest, other, reason)
+
+
+def gone(guest: Record, word: Word) -> Change:
+    """Say that a guest with a word no longer exists, since its return may go unnoticed."""
+    reason = (
+        f"{guest.label} no longer exists. Its settings are kept for its return: {_describe(word)}. "
+        "A replacement does not get them, and neither does a restore with both a new name and a new MAC address."
+    )
+    return _change("gone", guest, guest, reason)
+
+
+def _change(verdict: str, guest: Record, other: Record, reason: str) -> Change:
+    return fleet_events.for_guest(KIND, guest, verdict=str(verdict), other_id=other.id, reason=reason)
+
+
+def _describe(word: Word) -> str:
+    parts = ["excluded from all patches"] if word.exclusion else []
+    if word.holds:
+        parts.append(f"{', '.join(_packages(word))} on hold")
+    for choice in word.choices:
+        verb = "left out of" if choice.part == "exclude" else "patched by"
+        parts.append(f"{verb} the schedule {choice.schedule_name}")
+    return "; ".join(parts)
+
+
+def _to_end(word: Word, guest: Record) -> list[str]:
+    steps = [f"nanny-ops guest include {guest.vmid}"] if word.exclusion else []
+    steps += [f"nanny-ops hold remove '{package}' --guest {guest.vmid}" for package in _packages(word)]
+    return steps + _in_schedules(word)
+
+
+def _to_repeat(word: Word, guest: Record) -> list[str]:
+    steps = [f"nanny-ops guest exclude {guest.vmid}"] if word.exclusion else []
+    steps += [f"nanny-ops hold add '{package}' --guest {guest.vmid} --reason TEXT" for package in _packages(word)]
+    return steps + _in_schedules(word)
+
+
+def _in_schedules(word: Word) -> list[str]:
+    return [f"change the guests of the schedule {choice.schedule_name}" for choice in word.choices]
+
+
+def _packages(word: Word) -> list[str]:
+    return sorted({hold.package for hold in word.holds})
