@@ -1,6 +1,6 @@
 """The updates that are pending only because an admin has held them back. They raise no alarm until they are overdue.
 
-What a schedule holds back after a failure is not among them, since nobody has chosen that.
+The updates that only wait for one of these are among them. A suspect of a failure is not, since nobody has chosen that.
 """
 
 from collections.abc import Collection
@@ -10,13 +10,27 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import hold_store, offered_store, package_store
+from nanny_ops.control.patching.store import hold_store, offered_store, package_store, patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.judge import MAX_NAMES
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
 CHOSEN = ("held", "pinned", "excluded", "exception")
+
+
+def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
+    """Return the packages that an order has left only for chosen ones; ``holds`` are the patterns now in force."""
+    left = restored(patch_store.report_of(tx, order_id) or {}).left
+    return waiting_for([package.name for package in left if _is_chosen(package.name, package.why, holds)], left)
+
+
+def _is_chosen(name: str, why: str, holds: Collection[str]) -> bool:
+    if why == "exception":  # the hold may have ended since the last check, or be that of a suspect
+        return first_match(name, holds) is not None
+    return why in CHOSEN
 
 
 @dataclass
@@ -63,7 +77,8 @@ class ChosenHolds:
         return self._by_target.get((agent_id, target)) or Held()
 
     def _read(self, tx: Tx, team_id: str, now: datetime, excluded: Collection[str]) -> None:
-        rows = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, left_because=CHOSEN))
+        wanted = package_store.PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK))
+        rows = package_store.list_targets(tx, [team_id], wanted)
         alone = left_alone.excluded(tx, [team_id], now)
         excluded = {*excluded, *alone}
         if excluded:
@@ -74,9 +89,11 @@ class ChosenHolds:
             return
         active = [hold.package for hold in hold_store.active(tx, team_id, now)]
         first_seen = offered_store.first_seen(tx, team_id, {row.name for row in rows if row.security})
+        orders = {row.operation_id for row in rows if row.left_because == KEPT_BACK}
+        waiting = {(order_id, name) for order_id in orders for name in waiting_in(tx, order_id, active)}
         for row in rows:
-            if row.left_because == "exception" and not first_match(row.name, active):
-                continue  # the hold has ended since the last check, or it is a schedule's
+            if not _is_chosen(row.name, row.left_because, active) and (row.operation_id, row.name) not in waiting:
+                continue
             held = self._by_target.setdefault((row.agent_id, row.target), Held())
             if key := row.agent_id if row.target == "host" else row.guest_id:
                 self.by_id[key] = held

@@ -6,10 +6,11 @@ from datetime import datetime
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching import hold, package
+from nanny_ops.control.patching import chosen_holds, hold, package
 from nanny_ops.control.patching.package_pattern import ARCHITECTURE, first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
 
 
 def holds_mark(tx: Tx, team_id: str, now: datetime) -> object:
@@ -25,22 +26,29 @@ def offered(tx: Tx, kept: Upkeep) -> Collection[str]:
 def held(tx: Tx, kept: Upkeep, names: Collection[str], now: datetime) -> dict[str, str]:
     """Return why some packages of a target are held, here or in its package manager, by name."""
     pending, agent = _pending(tx, kept), agent_store.find(tx, kept.agent_id or "")
-    found = {name: f"{package.describe_reason(why)}." for name, why in pending.items() if why in {"held", "pinned"}}
+    found = {}
+    for name, row in pending.items():
+        if row.left_because in {"held", "pinned"}:
+            found[name] = f"{package.describe_reason(row.left_because)}."
+    reasons: dict[str, str] = {}
     if agent and (rows := hold_store.active(tx, kept.team_id, now)):
         target = _target(kept)
         vmid = None if target == "host" else int(target_key.parse(target).vmid)
         guest = hold_store.tagged(tx, [kept.scope], [vmid]).get((kept.scope, vmid)) if vmid else None
         reasons = {one.name: one.reason for one in hold.of(rows, agent, guest, target)}
         found |= {name: reasons[pattern] for name in names if (pattern := first_match(name, reasons))}
+    for order_id in {row.operation_id for row in pending.values() if row.left_because == KEPT_BACK}:
+        for name in sorted(chosen_holds.waiting_in(tx, order_id, reasons)):
+            found.setdefault(ARCHITECTURE.sub("", name), "its update needs that of a held package.")
     return found
 
 
-def _pending(tx: Tx, kept: Upkeep) -> dict[str, str]:
-    """Return why each pending update was left, by the name of its package."""
+def _pending(tx: Tx, kept: Upkeep) -> dict[str, package_store.Package]:
+    """Return each pending update, by the name of its package."""
     rows = tx.found(
         ("pending", kept.scope, kept.target), lambda: package_store.pending_of(tx, kept.agent_id or "", _target(kept))
     )
-    return {ARCHITECTURE.sub("", row.name): row.left_because for row in rows}
+    return {ARCHITECTURE.sub("", row.name): row for row in rows}
 
 
 def _target(kept: Upkeep) -> str:

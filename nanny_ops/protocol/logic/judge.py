@@ -11,6 +11,7 @@ from typing import Any, Literal, Protocol, Self
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import health, order_end, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
@@ -384,7 +385,9 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     if fixes := [package for package in left if package.security and package.why != "not_selected"]:
         holds = "; ".join(f"{package.name} is held back: {package.reason}" for package in fixes if package.reason)
         yield _reason("security_updates_left", holds, (package.name for package in fixes))
-    withheld = [package.name for package in left if package.why not in _LEFT_AS_ASKED]
+    as_asked = {package.name for package in left if package.why in _LEFT_AS_ASKED}
+    as_asked |= waiting_for(as_asked, left)
+    withheld = [package.name for package in left if package.name not in as_asked]
     if withheld and not patch.package_count:
         yield _reason("updates_withheld", names=withheld)
     yield from _beside_packages(patch)

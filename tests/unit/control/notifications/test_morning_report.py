@@ -19,9 +19,10 @@ from nanny_ops.control.activity.pages import attention
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
-from nanny_ops.control.patching import announcement, hold_admin
+from nanny_ops.control.patching import announcement, hold_admin, update_supply
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.package_exception import ExceptionRequest
@@ -270,6 +271,39 @@ def test_a_security_fix_is_a_problem_again_as_soon_as_its_hold_has_ended(site: S
     (hold,) = fleet.database.read_now(lambda tx: hold_store.active(tx, TEAM, fleet.now))
     fleet.call(hold_admin.remove, hold.id)
     assert status(fleet)[0].startswith("Security updates for 1 guest")
+
+
+def held_for_cves(fleet: Fleet, target: str) -> dict[str, str]:
+    def read(tx: Tx) -> dict[str, str]:
+        (upkeep,) = patch_status_store.of_teams(tx, [TEAM], targets=[target]).values()
+        return update_supply.held(tx, upkeep, [], fleet.now)
+
+    return fleet.database.read_now(read)
+
+
+@pytest.mark.parametrize("waiting", ["libpq-dev", "psql"])
+def test_an_update_that_only_waits_for_a_hold_raises_no_alarm_while_that_lasts(site: Site, waiting: str) -> None:
+    fleet = Fleet(site.database, site.now, {"db1": ["postgresql", waiting], "git": ["vim"]})
+    fleet.guests["db1"].needs[waiting] = "postgresql"
+    hold, _ = fleet.call(hold_admin.add, ExceptionRequest(package="postgresql", reason="Not yet."))
+    fleet.publish("postgresql", waiting)
+    fleet.schedule()
+    site.add(rules=["failures"])
+    site.change(type="apprise")
+    fleet.check()
+    site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
+    fleet.run(6 * HOUR)
+    fleet.run(0)
+    assert fleet.guests["db1"].has[waiting] == 1
+    assert mails(site, fleet) == []
+    assert status(fleet) == []
+    assert "On hold as you chose" in fleet.morning_report()
+    assert "Nothing needs attention." in fleet.morning_report()
+    is_fix = waiting.startswith("lib")
+    assert (waiting in held_for_cves(fleet, "lxc:100")) == is_fix
+    fleet.call(hold_admin.remove, hold.id)
+    assert bool(status(fleet)) == is_fix
+    assert held_for_cves(fleet, "lxc:100") == {}
 
 
 def test_a_webhook_still_gets_the_warning_of_a_held_security_fix(site: Site) -> None:
