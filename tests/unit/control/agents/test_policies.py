@@ -1,5 +1,6 @@
 """An order that a fresh policy forbids is refused at once; where its word is old or missing the agent decides alone."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -17,9 +18,10 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.errors import Conflict, NotFound
-from nanny_ops.protocol.agents.feature import REBOOT
+from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.reboot import RebootRequest
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.update import UpdateRequest
@@ -46,6 +48,7 @@ def order(database: Database, now: datetime, mode: Any = "apply", vmid: str = ""
     return database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", now))[0].target
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("policy", "reason"),
     [
@@ -134,3 +137,33 @@ async def test_get_policy_returns_the_latest_report_within_the_team(
     assert shown is not None
     assert (shown.threshold, shown.reported_at) == (2, stamp(now))
     assert database.read_now(lambda tx: policy_store.get_last(tx, agent.id, {"team-other"})) is None
+
+
+@pytest.mark.safeguard
+@pytest.mark.usefixtures("agent")
+@pytest.mark.parametrize(
+    ("policy", "terms", "reason"),
+    [
+        ({"read_only": ["101"]}, {}, "changes of the target 101"),
+        ({"read_only": ["101"]}, {"mode": "dry-run"}, ""),
+        ({"read_only": ["102"], "ordered_rollbacks": False, "own_scripts": []}, {}, ""),
+        ({}, {"rehearse": True}, "rehearsals"),
+        ({}, {"rehearse": True, "mode": "dry-run"}, ""),
+        ({"rehearsals": True}, {"rehearse": True}, ""),
+        ({"own_scripts": []}, {"probes": [Probe(kind="command", argv=["true"])]}, "command"),
+        ({"own_scripts": ["guests"]}, {"probes": [Probe(kind="command", argv=["true"])]}, ""),
+    ],
+)
+async def test_the_terms_of_a_patch_are_refused_by_a_fresh_policy_only(
+    database: Database, now: datetime, policy: dict[str, Any], terms: dict[str, Any], reason: str
+) -> None:
+    def place(at: datetime) -> None:
+        request = PatchRequest(agent_id="agent-1", vmid="101", **{"mode": "apply"} | terms)
+        database.write_now(lambda tx: order_service.place(tx, PERSON, "patch", request, "", at))
+
+    database.write_now(lambda tx: agent_store.change(tx, "agent-1", features=list(ANNOUNCED)))
+    place(now)
+    await tell(database, now, **policy)
+    with pytest.raises(Conflict, match=reason) if reason else nullcontext():
+        place(now + policies.MAX_REPORT_AGE)
+    place(now + policies.MAX_REPORT_AGE + timedelta(seconds=1))

@@ -6,11 +6,14 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import prune
 from nanny_ops.control.rollouts import removal_window
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
-from tests.unit.control.schedules.site import DAY, HOUR
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 
 @pytest.mark.safeguard
@@ -35,3 +38,18 @@ def test_the_snapshot_of_a_large_qcow2_disk_is_removed_in_the_next_window(
         fleet.run(3 * DAY + 2 * HOUR)
         (order,) = sweep()
         assert order.expires_at == opens + timedelta(hours=4)
+
+
+@pytest.mark.safeguard
+def test_the_removal_after_a_patch_without_a_rollout_waits_for_no_window(night: ScheduledFleet) -> None:
+    order, _ = night.call(order_service.place, "patch", PatchRequest(agent_id="pve1", vmid="100", mode="apply"), "")
+    assert night.database.read_now(lambda tx: removal_window.of_patch(tx, order.id, night.now)) == (night.now, NEVER)
+
+
+@pytest.mark.safeguard
+def test_such_a_removal_waits_while_its_schedule_is_paused(night: ScheduledFleet) -> None:
+    night.add()
+    night.run(4 * HOUR)
+    night.call(schedule_service.pause, "web", "")
+    start, _ = night.database.read_now(lambda tx: removal_window.of_patch(tx, night.jobs[0].order.id, night.now))
+    assert start > night.now

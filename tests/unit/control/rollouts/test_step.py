@@ -4,9 +4,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.orders.store import wakeup_store
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.orders import leases
+from nanny_ops.control.orders.store import order_store, wakeup_store
+from nanny_ops.protocol.operation import Ack
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.unit.control.batch_site import TEAM
 from tests.unit.control.rollouts.site import CANARY, GUESTS
+from tests.unit.control.schedules.site import ScheduledFleet
 
 
 @pytest.mark.safeguard
@@ -62,3 +67,51 @@ def test_unreachable_canary_halts_the_rollout(sim: SimulatedFleet) -> None:
     sim.act(key, "resume")
     sim.run()
     assert (sim.get(key).outcome, sim.get(key).counts) == ("partial", {"succeeded": 4, "missed": 2})
+
+
+def with_waiting_order(sim: SimulatedFleet, **terms: object) -> str:
+    """Start a rollout in which db runs, while the order of mail waits for its agent."""
+    sim.silent.add("pve2")
+    key = sim.start(select={"names": ["db", "mail"]}, **terms)
+    sim.run(1)
+    return key
+
+
+def may_begin(sim: SimulatedFleet) -> bool:
+    """Let the agent of mail ask for its lease before the rollout's next step."""
+    (order,) = sim.database.read_now(lambda tx: order_store.open_of(tx, "pve2"))
+    agent, ack = HostAgent("pve2", TEAM, "pve2"), Ack(state="running", claim="c", amends=True)
+    answer = sim.database.write_now(lambda tx: leases.acknowledge(tx, agent, order.id, ack, sim.now)).answer
+    return answer is not None and answer.proceed
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("outcome", "begins"), [("ok", True), ("script_failed", False)])
+def test_no_order_begins_between_a_failure_and_the_halt(sim: SimulatedFleet, outcome: str, begins: bool) -> None:
+    sim.machines["db"].outcome = outcome
+    with_waiting_order(sim)
+    sim.database.write_now(lambda tx: sim.finish(tx, sim.jobs[0]))
+    assert may_begin(sim) is begins
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("action", ["pause", "halt", "abort"])
+def test_no_waiting_order_begins_after_a_person_has_stopped_its_rollout(sim: SimulatedFleet, action: str) -> None:
+    sim.act(with_waiting_order(sim), action)
+    sim.silent.clear()
+    sim.run(200)
+    assert sim.begun() == ["db"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("seconds", "begins"), [(3600, True), (30, False)])
+def test_no_waiting_order_begins_that_its_shortened_window_cannot_hold(
+    night: ScheduledFleet, seconds: int, begins: bool
+) -> None:
+    night.run(3600 + 600)
+    night.add_cluster("other", ["pve2"], {"mail": ""})
+    night.silent.add("pve2")
+    night.start(select={"names": ["mail"]}, window="night")
+    night.run(1)
+    night.change_window(duration_seconds=600 + seconds)
+    assert may_begin(night) is begins

@@ -93,3 +93,55 @@ def test_a_guest_goes_back_only_to_a_snapshot_of_the_same_night(
     sim.run()
     assert sim.begun("reboot") == ["db"]
     assert bool(sim.begun("rollback")) is is_rolled_back
+
+
+def test_a_guest_that_breaks_while_it_bakes_is_not_rolled_back(sim: SimulatedFleet, db) -> None:
+    db.probed = HEALTHY
+    sim.later(400, lambda _: setattr(db, "probed", BROKEN))
+    key, kinds = play(sim, select={"names": ["db", "wiki"]}, rings=[{"names": ["db"], "bake_seconds": 600}])
+    assert "rollback" not in kinds
+    assert sim.get(key).state == "halted"
+
+
+@pytest.mark.parametrize("protection", [Protection(), Protection(kind="backup", name="local:backup/1", ours=True)])
+def test_no_rollback_is_tried_without_a_snapshot(sim: SimulatedFleet, db, protection: Protection) -> None:
+    db.protection = protection
+    key, _ = play(sim)
+    assert sim.targets(key)["db"].outcome == "unhealthy"
+
+
+def test_a_rollout_does_not_make_the_rollback_that_a_job_has_declined(sim: SimulatedFleet, db) -> None:
+    db.outcome = "unhealthy"
+    db.reported = BROKEN | {"end": "unhealthy"}
+    assert play(sim)[1] == ["apply"]
+
+
+@pytest.mark.parametrize(
+    ("result", "kinds"), [("healthy", ["apply", "dry-run", "apply"]), ("unknown", ["apply", "dry-run"])]
+)
+def test_an_interrupted_patch_is_repeated_only_on_a_healthy_guest(
+    sim: SimulatedFleet, db, result: str, kinds: list[str]
+) -> None:
+    db.prevented = {"apply": [("target_lost", "interrupted")]}
+    db.probed = {"watch": Watch(result=result)}
+    assert play(sim, reboot="never")[1] == kinds
+
+
+@pytest.mark.parametrize(
+    ("end", "status", "is_rolled_back"),
+    [("did_not_start", "running", False), ("did_not_start", "stopped", True), ("did_not_boot", "running", True)],
+)
+def test_a_guest_that_was_started_while_its_rollback_waited_is_checked_first(
+    sim: SimulatedFleet, db, end: str, status: str, is_rolled_back: bool
+) -> None:
+    db.probed = HEALTHY
+    db.reboot_outcome = "target_stopped"
+    db.reboot_end = end
+    key = sim.start(**TERMS)
+    sim.run(70)
+    sim.act(key, "pause")
+    sim.run(600)
+    sim.report("db", status=status, updated_at=sim.now, reported_by="an agent without inventories")
+    sim.act(key, "resume")
+    sim.run()
+    assert bool(sim.begun("rollback")) is is_rolled_back

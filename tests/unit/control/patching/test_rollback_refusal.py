@@ -1,0 +1,108 @@
+"""When the control plane orders no rollback."""
+
+from contextlib import nullcontext
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import prune, rollback
+from nanny_ops.errors import Conflict
+from nanny_ops.machine.trust.policy import Policy, report
+from nanny_ops.protocol.agents.feature import ANNOUNCED
+from nanny_ops.protocol.prune import PruneRequest
+from nanny_ops.protocol.rollback import RollbackRequest
+from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.fleet.snapshot_site import Site
+
+pytestmark = pytest.mark.safeguard
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Site:
+    """Return guest 100 with the snapshot nanny-1 of an ended patch."""
+    made = Site(database, now)
+    made.write(lambda tx: [agent_store.change(tx, agent, features=list(ANNOUNCED)) for agent in ("a1", "a2")])
+    made.patch(100)
+    made.wait(hours=1)
+    return made
+
+
+def order(site: Site, name: str = "nanny-1", agent: str = "a1") -> StoredOrder:
+    request = RollbackRequest(agent_id=agent, vmid="100", snapshot=name)
+    return site.write(lambda tx: order_service.place(tx, PERSON, "rollback", request, "", site.now))[0]
+
+
+def remove_all(site: Site) -> list[str]:
+    return site.write(lambda tx: prune.place(tx, PERSON, PruneRequest(keep=0), prune.Retention(1, 72), site.now))[1]
+
+
+def test_no_rollback_is_ordered_to_a_snapshot_that_is_gone(site: Site) -> None:
+    site.lists(100)
+    with pytest.raises(Conflict, match="does not exist"):
+        order(site)
+
+
+def test_no_rollback_is_ordered_to_a_snapshot_that_only_looks_like_ours(site: Site) -> None:
+    site.lists(100, "nanny-1", "nanny-strange")
+    with pytest.raises(Conflict, match="No known order"):
+        order(site, "nanny-strange")
+
+
+def test_no_rollback_is_ordered_to_the_snapshot_of_a_running_patch(site: Site) -> None:
+    site.lists(100, "nanny-1", "nanny-now", maker=site.patch(100, status="running"))
+    with pytest.raises(Conflict, match="has not ended"):
+        order(site, "nanny-now")
+
+
+def test_no_rollback_is_offered_for_a_backup(site: Site) -> None:
+    row = site.one(operation_id=site.patch(100, told=site.report(kind="backup", name="local:backup/1")))
+    assert "is a backup" in site.write(lambda tx: rollback.preview(tx, PERSON, row.id, site.now)).refusal
+
+
+def test_no_rollback_is_ordered_on_another_node(site: Site) -> None:
+    with pytest.raises(Conflict, match="pve1"):
+        order(site, agent="a2")
+
+
+def test_no_rollback_is_ordered_during_a_removal(site: Site) -> None:
+    (removal,) = remove_all(site)
+    with pytest.raises(Conflict, match=removal):
+        order(site)
+
+
+def test_no_removal_is_ordered_during_a_rollback(site: Site) -> None:
+    order(site)
+    assert remove_all(site) == []
+
+
+def test_a_rollback_starts_no_stopped_guest_unasked(site: Site) -> None:
+    assert not order(site).request.get("start")
+
+
+@pytest.mark.parametrize(
+    ("rules", "is_allowed"),
+    [
+        ({}, True),
+        ({"modes": {"dry-run"}}, False),
+        ({"read_only": {"100"}}, False),
+        ({"ordered_rollbacks": False}, False),
+        ({"ordered_rollbacks": False, "operations": {"rollback"}}, False),
+        ({"signatures": "offline"}, False),
+        ({"threshold": 2}, False),
+        ({"scripts": set()}, False),
+        ({"scripts": set(), "operations": {"rollback"}}, True),
+    ],
+    ids=str,
+)
+def test_no_rollback_is_ordered_that_the_node_would_refuse(site: Site, rules: dict[str, Any], is_allowed: bool) -> None:
+    agent, reported = HostAgent("a1", TEAM, "pve1"), report(Policy(**rules), "policy.toml")
+    site.write(lambda tx: policies.ingest(tx, agent, reported, site.now))
+    with nullcontext() if is_allowed else pytest.raises(Conflict, match="local policy"):
+        order(site)
