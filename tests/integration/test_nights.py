@@ -6,6 +6,7 @@ A test that fails prints the story of its night.
 import pytest
 
 from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.machine.proxmox.configs import Configs
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from tests.fakes.night.guest import Harm
@@ -98,6 +99,29 @@ def test_a_guest_that_is_restarted_under_its_script_is_checked_and_patched_again
 
 def test_only_the_kernel_is_held_back_after_a_vm_has_not_booted() -> None:
     night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
+    assert night.findings == []
+
+
+@pytest.mark.parametrize("listed", ["rightly", "under the name of the VM", "not at all"])
+def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_again(
+    monkeypatch: pytest.MonkeyPatch, listed: str
+) -> None:
+    read_snapshots, readings = Configs.of, []
+
+    def report(configs: Configs, kind: str, vmid: int) -> tuple[object, ...]:
+        conf, snapshots, quality = read_snapshots(configs, kind, vmid)
+        if kind == "qemu" and snapshots:  # the API's configuration has none
+            readings.append(quality.at - snapshots[0]["at"])
+            if listed == "under the name of the VM":  # as agents before 0.6.0 do
+                snapshots = [entry | {"name": conf["name"]} for entry in snapshots]
+            elif listed == "not at all":
+                snapshots = []
+        return conf, snapshots, quality
+
+    monkeypatch.setattr(Configs, "of", report)
+    night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
+    assert any(300 < seconds < 900 for seconds in readings), "no reading while the boot was awaited"
+    assert any("erp on pve1 is rolled back to" in line for line in night.story)
     assert night.findings == []
 
 
