@@ -15,7 +15,7 @@ from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
 
-STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec", "test turn"]
+STAGES = ["setup", "lint", "test", "test rest", "test turn", "coverage-of-spec"]
 IMPORT = re.compile(r"^(?:from|import) (\w[\w.]*)(?: import (\([^)]*\)|.*))?", re.MULTILINE)
 
 
@@ -63,9 +63,10 @@ def _ci(tmp_path: Path, failing: str, work: str = "") -> tuple["subprocess.Compl
 @pytest.mark.parametrize("failing", ["nothing", *STAGES[1:]])
 def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, failing: str) -> None:
     done, calls = _ci(tmp_path, failing)
-    assert calls == STAGES
+    assert [*calls[:3], *sorted(calls[3:5]), *calls[5:]] == STAGES  # two run side by side
     assert done.returncode == (0 if failing == "nothing" else 1)
-    assert re.findall(r"(?m) min  (.*)$", done.stdout) == [*STAGES, "in all"]
+    assert sorted(re.findall(r"(?m) min  (.*)$", done.stdout)) == sorted([*STAGES, "in all"])
+    assert re.findall(r"(?m)^== ./run (.*)$", done.stdout) == STAGES
 
 
 def test_ci_ends_with_the_tests_that_have_failed(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.support import durations, suite
+from tests.support import durations, suite, tiers
 from tests.support.lanes import Lane
 from tests.support.machines.images import IMAGES
 from tests.support.molecule.scenario import names
@@ -51,7 +51,12 @@ def test_a_shard_gets_and_collects_the_places_that_it_names(shard: Shard) -> Non
 
 
 def test_the_tables_name_files_and_images_that_exist() -> None:
-    for path in {*NIGHT, *SQLITE_ONLY, *(path for shard in SHARDS for path in shard.files + shard.repeats)}:
+    for path in {
+        *NIGHT,
+        *SQLITE_ONLY,
+        *tiers.ONLY_IN_FULL,
+        *(path for shard in SHARDS for path in shard.files + shard.repeats),
+    }:
         assert (ROOT / path).exists(), path
     assert {image for shard in SHARDS for image in shard.images} <= IMAGES.keys()
 
@@ -71,6 +76,13 @@ def test_a_unit_test_is_quick_unless_it_is_recorded_as_slow_or_needs_more(monkey
     assert not is_quick("tests/unit/test_new.py::test_slow[postgres]", ["safeguard", "postgres"])
     assert not is_quick("tests/unit/test_new.py::test_new", ["postgres"])
     assert not is_quick("tests/e2e/test_new.py::test_new", [])
+
+
+def test_postgres_repeats_one_slow_test_of_each_file_and_all_of_orders(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(RECORDED.functions, "test_slow", durations.Seconds(9, 9))
+    files = ["tests/unit/test_a.py", "tests/unit/test_b.py", f"{tiers.ORDERS}test_c.py"]
+    repeats = [f"{file}::{test}" for file in files for test in ("test_slow[1]", "test_new", "test_slow[2]")]
+    assert tiers.surplus_on_postgres(repeats) == {f"{file}::test_slow[2]" for file in files[:2]}
 
 
 @pytest.mark.parametrize("path", NIGHT)

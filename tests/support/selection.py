@@ -1,5 +1,6 @@
 """Which tests a run takes: the unit tests that mirror changed files, and the shards of CI."""
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
@@ -7,7 +8,7 @@ from tests.support.passes import Pass
 from tests.support.shards import SHARDS, Shard
 from tests.support.tree import ROOT, git
 
-#: Seconds that a run of CI has for shards, after the tests of every run.
+#: Seconds up to which short shards share a turn.
 ROOM = 12 * 60
 
 
@@ -36,17 +37,15 @@ def named(word: str) -> Shard | None:
 
 
 def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[list[Shard]]:
-    """Divide the shards into turns that each fit into a run of CI.
+    """Divide the shards into turns. One that is long, or has never passed, is a turn by itself.
 
-    A shard that is longer, or has never passed, is in none, since it could carry the run past its time limit. Only
-    recorded durations count, so a commit gets the same tests on a slow day.
+    Only recorded durations count, so a commit gets the same tests on a slow day.
     """
+    seconds = {shard: passes[shard.name].seconds if shard.name in passes else math.inf for shard in shards}
     found: list[list[Shard]] = []
     for shard in shards:
-        if shard.name not in passes or passes[shard.name].seconds > ROOM:
-            continue
         for turn in found:
-            if sum(passes[one.name].seconds for one in (*turn, shard)) <= ROOM:
+            if sum(seconds[one] for one in (*turn, shard)) <= ROOM:
                 turn.append(shard)
                 break
         else:
@@ -56,8 +55,6 @@ def turns(passes: Mapping[str, Pass], shards: Sequence[Shard] = SHARDS) -> list[
 
 def in_turn(all_turns: Sequence[list[Shard]], commits: int) -> list[Shard]:
     """Return the turn of a commit. The length of its history decides, since CI can write nothing back."""
-    if not all_turns:
-        return []
     return all_turns[commits % len(all_turns)]
 
 

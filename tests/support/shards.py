@@ -8,7 +8,10 @@ from tests.support.tree import ROOT
 
 @dataclass(frozen=True)
 class Shard:
-    """``files`` are prefixes of tests that only this shard runs; it also takes the repeats below ``repeats``."""
+    """``files`` are prefixes of tests that only this shard runs, unless they are quick.
+
+    It also takes the repeats below ``repeats``.
+    """
 
     name: str
     files: tuple[str, ...] = ()
@@ -29,8 +32,6 @@ def _tests(folder: str, *names: str) -> tuple[str, ...]:
     return tuple(f"tests/{folder}/test_{name}.py" for name in names)
 
 
-#: Debian 13 repeats these apart from the other tests of machines, since each boots a cluster.
-_CLUSTERS = _tests("machines", "getting_started", "join")
 SHARDS = (
     Shard("agent-upgrade", commands=("molecule upgrade_from_previous",)),
     Shard("servers", files=_tests("machines", "real_servers"), images=("servers",), processes=1),
@@ -50,6 +51,7 @@ SHARDS = (
         files=(
             *_tests("machines", "systemd_machine", "disk_image"),
             *_tests("integration", "lab_container", "lab_leftover"),
+            *_tests("integration/conformance", "transcript"),
             *_tests("e2e", "nothing_left"),
         ),
         processes=4,
@@ -108,13 +110,13 @@ SHARDS = (
         "releases",
         files=(
             *_tests("e2e/releases", "release_upgrade", "readiness_check", "repairs", "real_guest"),
-            *_tests("integration", "apt_next_release"),
+            *_tests("integration", "apt_next_release", "readiness"),
         ),
         images=("upgrade-mail",),
     ),
     Shard("rehearsals", files=_tests("e2e/releases", "rehearsed_upgrade", "rehearsal")),
     Shard("join", files=_tests("machines", "join"), processes=1),
-    Shard("debian-13-clusters", repeats=_CLUSTERS, processes=2),
+    Shard("debian-13-clusters", repeats=_tests("machines", "getting_started"), processes=1),
     Shard(
         "debian-13",
         repeats=("tests/machines/", *_tests("machines", "package", "units", "launcher", "wheelhouse")),
@@ -122,10 +124,26 @@ SHARDS = (
     ),
     Shard(
         "apt",
-        repeats=_tests(
-            "integration", "apt_cache", "apt_faults", "apt_left", "apt_releases", "apt_stops", "apt_versions"
-        ),
+        files=_tests("integration", "apt_cache", "apt_left", "apt_releases", "apt_versions"),
+        repeats=_tests("integration", "apt_faults", "apt_stops"),
         images=("debian-11-demo",),
+    ),
+    Shard(
+        "assistant",
+        files=(
+            "tests/integration/control/chat/",
+            *_tests("integration/control", "corpus_api", "generation_api", "reference_api", "run_restart"),
+            *_tests("integration/control", "investigation_turns", "supply_api", "synthetic_api"),
+            *(f"tests/unit/control/{name}/" for name in ("assistant", "chat", "documents", "investigations", "llm")),
+            "tests/unit/diagnosis/",
+        ),
+    ),
+    Shard(
+        "api",
+        files=(
+            *_tests("integration/control", "openapi", "playbook_api", "playbook_planes", "playbook_supervisor"),
+            *_tests("integration/control", "nginx", "legacy_api"),
+        ),
     ),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
@@ -144,6 +162,8 @@ def shard_of(nodeid: str, *, is_repeat: bool) -> Shard | None:
 
 def rows_of(shard: Shard) -> set[str]:
     """Return the rows of the specification that the files of a shard name in their marks."""
-    paths = [path for name in shard.files for path in (ROOT / name, *(ROOT / name).glob("test_*.py")) if path.is_file()]
+    paths = [
+        path for name in shard.files for path in (ROOT / name, *(ROOT / name).rglob("test_*.py")) if path.is_file()
+    ]
     marks = [mark for path in paths for mark in re.findall(r"mark\.rows\(([^)]*)\)", path.read_text())]
     return {row for mark in marks for row in re.findall(r'"([^"]+)"', mark)}

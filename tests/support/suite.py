@@ -211,8 +211,6 @@ def exit_code_of_due(names: Sequence[str], runner: Runner) -> int:
 def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
     """Run the shards that CI takes for this commit."""
     turns = selection.turns(passes.read())
-    if left := [shard.name for shard in SHARDS if not any(shard in turn for turn in turns)]:
-        print(f"In no turn, since no recorded pass fits into CI; ./run test due runs them: {', '.join(left)}.")
     return run_shards(selection.in_turn(turns, selection.commit_count()), options, runner)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable
 import pytest
 
 from tests.support import durations
-from tests.support.released import LAST_RELEASE
+from tests.support.released import LAST_RELEASE, RELEASED
 from tests.support.shards import shard_of
 
 #: The Debians of whole machines.
@@ -70,6 +70,16 @@ SQLITE_ONLY = (
     "tests/unit/control/schedules/test_after_failure.py",
     "tests/unit/control/schedules/test_year.py",
 )
+#: The releases that are upgraded on machines: the first, the first with an installer, and the last.
+UPGRADED = ("0.1.0", "0.3.0", LAST_RELEASE)
+#: File -> the cases that only ``./run test full`` has, since its other cases take the same steps.
+#: ``test_released_data.py`` opens the data of every release, and ``test_getting_started.py`` joins Proxmox VE 8.
+ONLY_IN_FULL = {
+    "tests/machines/test_upgrade.py": tuple(f"[{version}]" for version in RELEASED if version not in UPGRADED),
+    "tests/machines/test_join.py": (f"[{SUITES[0]}]",),
+}
+#: Leases and locks differ between the databases, so all tests here are repeated on PostgreSQL.
+ORDERS = "tests/unit/control/orders/"
 
 
 def is_full() -> bool:
@@ -90,7 +100,7 @@ def suite_of(nodeid: str) -> str:
 
 
 def is_quick(nodeid: str, marks: Collection[str]) -> bool:
-    """Return whether ``./run test`` has a test that is in no shard.
+    """Return whether ``./run test`` has a test.
 
     A unit test is quick until it is found slow; that of a safeguard stays quick.
     """
@@ -111,7 +121,7 @@ def is_on_postgres(item: pytest.Item) -> bool:
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Mark the repeats on PostgreSQL and on Debian 13, and then the tests of each shard and the quick ones."""
+    """Mark the repeats on PostgreSQL and on Debian 13, and then the quick tests and those of each shard."""
     if item.nodeid in PROMISES.values():
         return
     if is_on_postgres(item) and not STORE.match(item.nodeid):
@@ -119,13 +129,35 @@ def pytest_itemcollected(item: pytest.Item) -> None:
     if item.nodeid.startswith("tests/machines/") and suite_of(item.nodeid) == SUITES[1]:
         item.add_marker(pytest.mark.repeat)
     marks = {mark.name for mark in item.iter_markers()}
-    if shard := shard_of(item.nodeid, is_repeat="repeat" in marks):
-        item.add_marker(pytest.mark.shard(name=shard.name))
-    elif is_quick(item.nodeid, marks):
+    if is_quick(item.nodeid, marks):
         item.add_marker(pytest.mark.quick)
+    elif shard := shard_of(item.nodeid, is_repeat="repeat" in marks):
+        item.add_marker(pytest.mark.shard(name=shard.name))
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Drop the repeats of long simulations, and begin with the longest files."""
+def surplus_on_postgres(repeats: Iterable[str]) -> set[str]:
+    """Return the repeats on PostgreSQL that only ``./run test full`` has: the slow ones but the first of each file."""
+    surplus, files = set(), set()
+    for nodeid in repeats:
+        if durations.function_of(nodeid) not in RECORDED.functions or nodeid.startswith(ORDERS):
+            continue
+        if durations.file_of(nodeid) in files:
+            surplus.add(nodeid)
+        files.add(durations.file_of(nodeid))
+    return surplus
+
+
+def is_only_in_full(nodeid: str) -> bool:
+    """Return whether a test is a case of ``ONLY_IN_FULL``."""
+    return nodeid.endswith(ONLY_IN_FULL.get(durations.file_of(nodeid), ()))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Drop the repeats that prove least, and begin with the longest files."""
     items[:] = [item for item in items if not (is_on_postgres(item) and item.nodeid.startswith(SQLITE_ONLY))]
+    if not is_full():
+        repeats = [item.nodeid for item in items if is_on_postgres(item) and item.get_closest_marker("repeat")]
+        surplus = surplus_on_postgres(repeats) | {item.nodeid for item in items if is_only_in_full(item.nodeid)}
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in surplus])
+        items[:] = [item for item in items if item.nodeid not in surplus]
     items.sort(key=lambda item: rank(item.nodeid))

@@ -1,6 +1,7 @@
 """``./run test due`` in a small repository, whose ``./run`` notes its calls."""
 
 import os
+import re
 import signal
 from collections.abc import Iterator
 from pathlib import Path
@@ -210,8 +211,6 @@ def test_which_parts_a_file_touches(root: Path, path: str, touched: set[str]) ->
 
 def test_the_parts_have_every_shard_and_all_that_ci_runs() -> None:
     commands = {command for part in PARTS for command in part.commands}
-    stages = {
-        line.removeprefix("stage ") for line in (ROOT / ".ci/run").read_text().splitlines() if line[:6] == "stage "
-    }
+    stages = set(re.findall(r"(?m)^stage ([a-z -]*[a-z])", (ROOT / ".ci/run").read_text()))
     assert stages - commands == {"setup", "test turn"}
     assert {f"test shard {shard.name}" for shard in SHARDS} <= commands

@@ -16,21 +16,14 @@ def test_a_turn_has_the_shards_that_fit_together() -> None:
     assert selection.turns(took(one=0.6, two=0.6, three=0.3), SOME) == [[ONE, THREE], [TWO]]
 
 
-def test_a_shard_that_is_too_long_or_has_no_duration_is_in_no_turn() -> None:
-    assert selection.turns(took(one=1.5, three=0.1), SOME) == [[THREE]]
+def test_a_shard_that_is_long_or_has_no_duration_is_a_turn_by_itself() -> None:
+    assert selection.turns(took(one=1.5, three=0.1), SOME) == [[ONE], [TWO], [THREE]]
 
 
-def test_a_commit_takes_no_shard_if_none_fits() -> None:
-    assert selection.in_turn(selection.turns(took(one=1.5), SOME), 100) == []
-
-
-def test_successive_commits_take_every_shard_that_fits_once() -> None:
-    recorded = passes.read()
-    turns = selection.turns(recorded)
+def test_successive_commits_take_every_shard_once() -> None:
+    turns = selection.turns(passes.read())
     taken = [shard.name for commits in range(100, 100 + len(turns)) for shard in selection.in_turn(turns, commits)]
-    assert taken
-    timed = [shard.name for shard in SHARDS if shard.name in recorded]
-    assert sorted(taken) == sorted(name for name in timed if recorded[name].seconds <= selection.ROOM)
+    assert sorted(taken) == sorted(shard.name for shard in SHARDS)
 
 
 def test_a_shard_is_found_by_name_or_number() -> None:
