@@ -135,6 +135,8 @@ class Apt:
         self._exit(4, f"done, but not downloaded, so not installed: {missing}", [])
 
     async def _install(self, plan: list[str]) -> None:
+        if plan == [self.guest.harmful]:
+            self.guest.has_clear_cause = True
         for name in plan:
             self.guest.unpack(name, self.guest.offered[name])
             self.changed.append(name)

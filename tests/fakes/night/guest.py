@@ -110,6 +110,8 @@ class Inside:
     damaged_at: float | None = None
     has_met_harm: bool = False
     was_cut_off: bool = False
+    #: Whether a patch has installed the harmful version and nothing else, which leaves no doubt about the cause.
+    has_clear_cause: bool = False
     word: Word = field(default_factory=Word)
     #: The guests whose VMID, name or disk it has got.
     lookalikes: "list[Inside]" = field(default_factory=list)

@@ -35,7 +35,7 @@ class Verdict(StrEnum):
     #: No update harms it; it was left stopped or locked.
     LEFT_DOWN = "1: down without a harmful update"
     DISK_LOST = "1: without its disk"
-    #: It got a version that was blamed for a guest that is still down, and that runs well nowhere.
+    #: It got a version that has clearly broken a guest that is still down, and that runs well nowhere.
     HARM_REPEATED = "1: broken by a known suspect"
     #: It is sound, and lacks an update.
     NOT_UPDATED = "2: sound, and not updated"
@@ -172,8 +172,7 @@ class Morning:
         if any(other.harmful != guest.harmful for other in users):
             return False
         still_down = self.before.damaged - self.before.working
-        is_blamed = mailbox.blames(self.mails[: self.before.mails], guest.harmful)
-        return is_blamed and any(other.label in still_down for other in users)
+        return any(other.has_clear_cause and other.label in still_down for other in users)
 
     def _promise_2(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if guest.harm or guest.was_cut_off or guest.label not in self.before.working or not self._is_scheduled(guest):

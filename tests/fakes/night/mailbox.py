@@ -61,12 +61,6 @@ def tells_hold(mails: Sequence[Message], guest: Inside, package: str) -> bool:
     return any(names(text, guest) and package in text and "hold remove" in text for text in passages)
 
 
-def blames(mails: Sequence[Message], package: str) -> bool:
-    """Return whether a package was called a likely or certain suspect, or a subject has said that it is held back."""
-    blame = re.compile(rf"Suspect: {package} \S+ \((likely|certain)|{package} \S+ held back")
-    return any(blame.search(mail.title) or blame.search(mail.body) for mail in mails)
-
-
 def _passages(mail: Message) -> Iterator[str]:
     """A mail about several events has a paragraph for each, which begins with its title."""
     if "\n\n" in mail.body:
