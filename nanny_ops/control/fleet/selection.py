@@ -12,7 +12,7 @@ from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_status, left_alone, missing_agent
-from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
@@ -163,9 +163,9 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
 
 def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
     """Prefetch, with a few queries, the data that the orders of all targets need."""
-    selection_store.get_guests(
-        tx, [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None]
-    )
+    guests = [(target.guest.scope, target.guest.vmid) for target in targets if target.guest is not None]
+    selection_store.get_guests(tx, guests)
+    snapshot_store.managed_of(tx, guests)
     patch_status_store.get_many(tx, [team_id], {target.place for target in targets})
     policy_store.read_ahead(tx, {target.agent.id for target in targets if target.agent is not None})
 

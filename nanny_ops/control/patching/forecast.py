@@ -79,6 +79,8 @@ class Work:
     offline: bool = False
     #: Whether the versions that have broken a target are held back.
     holds_back: bool = False
+    #: Whether to name the snapshots that a count removes before their time.
+    names_lost_snapshots: bool = True
 
 
 @dataclass(frozen=True)
@@ -198,7 +200,7 @@ class Forecast:
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
         setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
         shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
-        if shield.kind == "snapshot":
+        if shield.kind == "snapshot" and self._work.names_lost_snapshots:
             start = min(self._work.starts, default=self._now)
             remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)
         return replace(shield, remarks=[*shield.remarks, *remarks])

@@ -1,6 +1,7 @@
 """What will not work in the next runs of schedules, with the targets that they would select today."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from itertools import islice
 
@@ -37,6 +38,8 @@ def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[
     if request.reboot != "never":
         kinds.append("reboot")
     work = Work(request.policy, [max(start, now) for start in starts], kinds, request.offline, request.continues)
+    # The overview shows these warnings, and a count removes a snapshot each night; the plan of a run names it.
+    work = replace(work, names_lost_snapshots=False)
     return Forecast(tx, team_id, work, _in_use(selected, request), now).warnings(refusals=True)
 
 
