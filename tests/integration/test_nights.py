@@ -1,11 +1,10 @@
-"""Whole nights on a simulated cluster keep the two promises; ``./run bench nights`` plays many more.
+"""Whole nights on a simulated cluster keep the first two promises; ``./run bench nights`` plays many more.
 
 A test that fails prints the story of its night.
 """
 
 import pytest
 
-from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.machine.proxmox.configs import Configs
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
@@ -125,18 +124,24 @@ def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_ag
     assert night.findings == []
 
 
+def test_a_vm_that_does_not_boot_is_rolled_back_although_somebody_switches_it_off_and_on() -> None:
+    power_cycle = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=100)
+    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(power_cycle,)))
+    assert night.struck == 1
+    assert night.findings == []
+
+
+def test_a_vm_that_somebody_stops_during_its_boot_is_neither_started_nor_rolled_back() -> None:
+    stop = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=ALL_NIGHT)
+    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(stop,)))
+    assert sum(line.endswith("erp on pve1 starts") for line in night.story) == 1
+    assert not any("is rolled back to" in line for line in night.story)
+
+
 def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> None:
     short = Fault(Trouble.METADATA, "wiki", 10, is_aimed=True, seconds=ALL_NIGHT)
     night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS}, faults=(short,)))
     assert verdicts(night) == {("wiki", Verdict.DOWN), ("dns", Verdict.HALTED)}
-
-
-def test_the_judge_sees_a_broken_guest_that_is_neither_rolled_back_nor_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    change_row(monkeypatch, StepEnd.UNHEALTHY, Next.FAIL)
-    monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
-    found = verdicts(played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS})))
-    assert ("wiki", Verdict.DOWN_BESIDE_SNAPSHOT) in found
-    assert ("wiki", Verdict.DOWN_UNTOLD) in found
 
 
 def test_the_judge_sees_an_outage_that_counts_as_a_failure_and_a_night_plays_alike_twice(

@@ -24,6 +24,8 @@ POLL, SETTLE = 5.0, 10.0
 TRIES, RETRY_PAUSE = 4, 30.0
 #: Seconds past the order's time limit for these tries or for a boot, since a slow shutdown may have used it up.
 OVERTIME = 300.0
+#: Seconds within which somebody who has stopped a booting machine may start it again, and its boot is still judged.
+POWER_CYCLE = 180.0
 STARTS_LATER = "It is started again as soon as that is possible."
 NOT_SHUT_DOWN = "It has not shut down yet, and is not forced off."
 
@@ -64,6 +66,8 @@ class GuestReturn:
     _life: str = field(default="", init=False)
     _up_since: float = field(default=0.0, init=False)
     _lives: int = field(default=0, init=False)
+    #: When it was found that somebody has stopped it; None before that, and once it runs again.
+    _stopped_at: float | None = field(default=None, init=False)
 
     def __post_init__(self) -> None:
         """Fix the end of all overtime, and the time of the next start; a guest that went down has just had one."""
@@ -115,6 +119,8 @@ class GuestReturn:
     def _unseen(self, error: ProxmoxError) -> Ending:
         """Return the ending while Proxmox VE does not answer; the boot marker does not need its API."""
         after = self.marker()
+        if not after and self._stopped_at is not None:
+            return self._stopped_on_purpose()
         if after == self.before:
             return self._not_rebooted()
         if after and self.boot is None:
@@ -123,6 +129,7 @@ class GuestReturn:
         return Ending(Outcome.TARGET_LOST, reason, StepEnd.OUT_OF_SIGHT, after, needs_starter=not after)
 
     def _running(self, status: Mapping[str, Any]) -> Ending:
+        self._stopped_at = None
         after = self.marker()
         if after == self.before:
             return self._not_rebooted()
@@ -182,6 +189,8 @@ class GuestReturn:
     def _stopped(self, status: Mapping[str, Any]) -> Ending:
         self.went_down = True
         self._life = ""
+        if self._stopped_at is not None:
+            return self._stopped_on_purpose()
         if status.get("lock", "mounted") != "mounted":  # a failed start may leave that lock, which hinders no other
             return self._hindered(f"It is locked ({status['lock']}).")
         if self.pace.tick() < self._next_start and not ha.manages(status):
@@ -252,5 +261,9 @@ class GuestReturn:
         return Ending(Outcome.TARGET_STOPPED, reason, StepEnd.DID_NOT_START, is_final=True, needs_starter=True)
 
     def _stopped_on_purpose(self) -> Ending:
+        """Leave the guest stopped. A machine that hangs is often switched off and on, so it is watched for a while."""
+        if self._stopped_at is None:
+            self._stopped_at = self.pace.tick()
+        is_final = self.boot is None or self.pace.tick() >= self._stopped_at + POWER_CYCLE
         reason = f"Somebody has stopped the {self.guest} after its reboot, so it is left stopped."
-        return Ending(Outcome.TARGET_STOPPED, reason, StepEnd.OUT_OF_SIGHT, is_final=True)
+        return Ending(Outcome.TARGET_STOPPED, reason, StepEnd.OUT_OF_SIGHT, is_final=is_final)
