@@ -23,7 +23,9 @@ _NOT_THE_GUEST = re.compile(
     r"|bridge '\S+' does not exist|Failed to create network device|PCI device|KVM virtualisation|hookscript error"
 )
 #: Lines of a task's log that say nothing about why it failed.
-_NO_CAUSE = ("TASK ", "WARN", "task started by HA")
+_NO_CAUSE = re.compile(r"^(?:TASK |WARN|task started by HA|stopping swtpm)|warning:|error occurred in another process")
+#: An error of LXC, after its function and line number. The first one is the cause, and the others follow from it.
+_LXC_ERROR = re.compile(r"\w+: \d+ ")
 
 
 @dataclass(frozen=True)
@@ -62,6 +64,15 @@ def read(api: Api, guest: Guest, since: int) -> History:
 
 
 def _describe(exit_status: str, log: list[str]) -> str:
-    """Return the exit status with the first line of the log, since the status mostly says only that it failed."""
-    first = next((line for line in log if line.strip() and not line.startswith(_NO_CAUSE)), "")
-    return plain(f"{exit_status[:300]} ({first[:300]})" if first else exit_status[:300])
+    """Return the exit status with the log's line about the cause, since the status mostly says only that it failed."""
+    cause = _cause(log)
+    return plain(f"{exit_status[:300]} ({cause[:300]})" if cause else exit_status[:300])
+
+
+def _cause(log: list[str]) -> str:
+    lines = [line for line in log if line.strip() and not _NO_CAUSE.search(line)]
+    for is_cause in (_NOT_THE_GUEST.search, _LXC_ERROR.match):
+        for line in lines:
+            if is_cause(line):
+                return line
+    return lines[-1] if lines else ""  # QEMU ends with its error, and harmless messages come before
