@@ -17,7 +17,19 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live, follow
 from nanny_ops.cli.operator.support.name_lookup import Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
-from nanny_ops.cli.terminal.table import AsJson, Column, Limit, Note, age, in_order, is_piped, moment, show, show_one
+from nanny_ops.cli.terminal.table import (
+    AsJson,
+    Column,
+    Limit,
+    Note,
+    age,
+    in_order,
+    is_piped,
+    moment,
+    show,
+    show_one,
+    warn,
+)
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.client.watch import StreamNoun
@@ -73,6 +85,7 @@ def run(
         agent_id, vmid = resolve_target(client, host, guest)
         request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}
         placed = client.place_order(kind, request, key=str(uuid.uuid4()))
+        warn(*placed.warnings)
         if watch:
             watch_to_end(client, placed, as_json=as_json)
         elif as_json:
@@ -122,7 +135,9 @@ def cancel(order: OrderId, as_json: AsJson = False) -> None:
 def watch_order(order: OrderId, as_json: AsJson = False) -> None:
     """Follow an order of any kind to its end; exit code 1 unless it succeeds."""
     with connect() as client:
-        watch_to_end(client, client.order(order), as_json=as_json)
+        found = client.order(order)
+        warn(*found.warnings)
+        watch_to_end(client, found, as_json=as_json)
 
 
 def show_orders(client: Client, orders: Sequence[Order | Reboot | Investigation], *, as_json: bool) -> None:

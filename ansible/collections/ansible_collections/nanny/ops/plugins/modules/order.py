@@ -282,6 +282,8 @@ def _to_result(module, plane, order, known):
     if "mode" in order:
         result["diff"] = diff_of(order)
         result.update(_output(module, plane, order["id"]))
+    for warning in order.get("warnings") or ():
+        module.warn(warning)
     if order.get("unprotected"):
         module.warn("The target was patched without a snapshot or backup: %s" % order["unprotected"])
     for change in (order.get("report") or {}).get("service_changes") or ():

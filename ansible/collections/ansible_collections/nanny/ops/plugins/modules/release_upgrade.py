@@ -133,6 +133,8 @@ def work(module, plane):
         "readiness": report.get("readiness"),
         "to_do": report.get("to_do", []),
     }
+    for warning in order.get("warnings") or ():
+        module.warn(warning)
     _require_good(module, order, result)
     for check in result["to_do"]:
         module.warn("Left to do: %s %s" % (check["text"], check["remedy"]))
