@@ -47,6 +47,8 @@ FAILURES_FOR = timedelta(days=3)
 MAX_SHOWN = 5
 #: Schedules that are read.
 MAX_SCHEDULES = 200
+#: Failed tasks that are read; the attempts at one thing are shown as one.
+MAX_TASKS = 100
 
 
 @dataclass(frozen=True)
@@ -80,8 +82,8 @@ class Overview:
     holds: ChosenHolds
     #: By the id of an order above: the rollout that it has halted, and whether the schedule goes on by itself.
     halts: dict[str, tuple[Rollout, bool]]
-    #: The ids of the guests that the admin has excluded, from their schedules or from all patches.
-    excluded: set[str]
+    #: The ids of the guests that the admin has excluded, or has left out of their schedules.
+    unpatched: set[str]
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -92,12 +94,12 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     failures, count = standing_failures.standing(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
     last_day = order_history.visible(person, since=now - timedelta(days=1))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
-    tasks = fleet.tasks(tx, person, MAX_SHOWN, 0, TaskFilter(), now).items
+    tasks = fleet.tasks(tx, person, MAX_TASKS, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
     doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
     stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
     halts = _halts(tx, stopped, {order.id for order in (*failures, *doubtful[:MAX_SHOWN])})
-    excluded = {key for team_id in person.teams for key in schedule_cover.excluded(tx, team_id, now)}
+    unpatched = {key for team_id in person.teams for key in schedule_cover.unpatched_by_choice(tx, team_id, now)}
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -118,9 +120,9 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
         failing_heartbeats=heartbeat.failing(tx, person.teams, now),
-        holds=ChosenHolds(tx, person.teams, settings, now, excluded),
+        holds=ChosenHolds(tx, person.teams, settings, now, unpatched),
         halts=halts,
-        excluded=excluded,
+        unpatched=unpatched,
     )
 
 

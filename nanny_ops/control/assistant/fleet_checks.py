@@ -50,8 +50,8 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
     storages, easing = _storages(view) if hosts else ({}, set())
     # These guests are nobody's to patch, so findings about their patches end.
     left_alone = {item: "" for item in guests if view.upkeep[item].kept_by}
-    excluded = schedule_cover.excluded(view.tx, team_id, view.now)
-    unpatched = left_alone | {item: "" for item in guests if item.id in excluded}
+    by_choice = schedule_cover.unpatched_by_choice(view.tx, team_id, view.now)
+    unpatched = left_alone | {item: "" for item in guests if item.id in by_choice}
     unreadable = {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep}
     found: dict[FindingKind, Details] = {
         "backup_failed": _failed_backups(view, team_id, guests, hosts),

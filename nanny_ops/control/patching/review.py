@@ -2,25 +2,28 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from typing import NamedTuple
 
 import msgspec
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, preview, status_update
 from nanny_ops.control.patching.batches import MAX_TARGETS, Picked
-from nanny_ops.control.patching.forecast import Forecast, Work
+from nanny_ops.control.patching.forecast import warning_lines
+from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
-from nanny_ops.control.patching.store import batch_store, review_store
+from nanny_ops.control.patching.store import batch_store, patch_store, review_store
 from nanny_ops.control.patching.store.batch_store import Batch
-from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.control.patching.store.review_store import SharedChange
+from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchTerms
@@ -35,6 +38,19 @@ class Proposal(NamedTuple):
 
     request: BatchRequest
     picked: Picked
+
+
+@dataclass(kw_only=True)
+class Review:
+    """What the patch as shown would do now, with the protection that is proposed for it."""
+
+    protect: Protect
+    changes: list[SharedChange]
+    #: The targets that would get an update.
+    targets: list[Candidate] = field(default_factory=list)
+    #: The packages of the dry run that are on hold, as in :func:`count_skipped`.
+    held: Counter[tuple[str, str, str]] = field(default_factory=Counter)
+    warnings: list[str] = field(default_factory=list)
 
 
 def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Proposal:
@@ -89,20 +105,54 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int, *, p
     return _proposal(batch, _carefully(replace(terms, **defaults), probe=probe), picked)
 
 
-def propose_protection(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> tuple[Protect, list[str]]:
-    """Return the protection that the review of an ended dry run proposes, and what would not work with it."""
-    shown = batches.to_response(batch, [])
-    due = [
-        order for order in orders if order.status == Status.COMPLETED and order.result_as(PatchSummary).package_count
-    ]
+def of_batch(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime) -> Review:
+    """Return the review of a batch; only for an ended dry run does it have more than the changes."""
+    shown = batches.to_response(batch, []).order
     usual: Protect = "prefer-snapshot" if any(order.vmid for order in orders) else "none"
-    protect = usual if shown.order.protect == "none" else shown.order.protect
-    terms = _carefully(replace(shown.order, protect=protect), probe=usual != "none")
-    if shown.order.mode != "dry-run" or not due or any(order.status in OPEN for order in orders):
-        return terms.protect, []
-    places, select = {status_update.place(tx, order) for order in due}, replace(shown.select, updates="")
-    chosen = selection.choose(tx, batch.team_id, select, Select(), start_stopped=terms.start_stopped, places=places)
-    return terms.protect, Forecast(tx, batch.team_id, Work(terms, [now]), chosen.targets, now).warnings(refusals=True)
+    protect = usual if shown.protect == "none" else shown.protect
+    has_ended = not any(order.status in OPEN for order in orders)
+    review = Review(protect=protect, changes=review_store.changes(tx, batch.id) if has_ended else [])
+    if shown.mode != "dry-run" or not review.changes:
+        return review
+    due = {
+        status_update.place(tx, order): order
+        for order in orders
+        if order.status == Status.COMPLETED and order.result_as(PatchSummary).package_count
+    }
+    # It names no package, since a patch that names a held one is refused.
+    terms = _carefully(replace(shown, protect=protect, only=[], expires_at=""), probe=usual != "none")
+    request, picked = _proposal(batch, terms, dict.fromkeys(due, ""))
+    operator = Person("", "", "", is_admin=False, roles={batch.team_id: "operator"})  # a viewer reads the page too
+    try:
+        plan = batches.plan(tx, operator, replace(request, dry=True), "", now, picked)
+    except (Conflict, NotFound, ValidationFailed) as error:
+        review.warnings = [error.message]
+        return review
+    planned = batches.preview(plan)
+    left_out: dict[str, list[str]] = {}
+    for item in planned.skipped:
+        left_out.setdefault(f"It is not patched. {item.reason}", []).append(item.name)
+    review.warnings = [*warning_lines(left_out), *planned.warnings]
+    _follow_plan(tx, review, plan, due)
+    return review
+
+
+def _follow_plan(tx: Tx, review: Review, plan: batches.Plan, dry_runs: dict[tuple[str, str], StoredOrder]) -> None:
+    """Keep only those changes of the dry runs that the planned patches would make."""
+    made: Counter[tuple[object, ...]] = Counter()
+    for target, patch in plan.orders:
+        spec = patch.request_as(PatchSpec)
+        reasons = {hold.name: hold.reason for hold in (*spec.held_back, *spec.holds)}
+        installed = []
+        for change in patch_store.changes_of(tx, dry_runs[target.place].id):
+            if pattern := first_match(change.name, reasons):
+                review.held[change.name, "exception", reasons[pattern]] += 1
+            else:
+                installed.append((change.name, change.old_version, change.version, change.action, change.security))
+        if installed:
+            made.update(installed)
+            review.targets.append(target)
+    review.changes = [row._replace(targets=made[row[:-1]]) for row in review.changes if row[:-1] in made]
 
 
 def count_skipped(tx: Tx, orders: Sequence[StoredOrder]) -> list[tuple[tuple[str, str, str], int]]:

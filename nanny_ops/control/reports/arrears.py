@@ -19,7 +19,7 @@ from nanny_ops.protocol.verdict import PASSED
 #: Runs without a patch after which a target is named, and the targets and CVEs that a line names.
 RUNS, NAMED = 3, 10
 BEHIND = f"Not patched for {RUNS} runs or more."
-ADVICE = "Remove the cause, or exclude it from the schedule."
+ADVICE = "Remove the cause, or leave it out of the schedule."
 
 
 def overdue_cves(tx: Tx, reader: Person, settings: Settings, now: datetime) -> Iterator[ReportItem]:

@@ -89,7 +89,7 @@ def of_targets(
     """Return the entry of each target."""
     proposed = {hold.order_id for hold in hold_list.proposals(tx, [subject.team_id], now) if not held.items()}
     behind, intended = arrears.behind(tx, subject, targets), results.intended(tx, subject)
-    excluded = schedule_cover.excluded(tx, subject.team_id, now)
+    unpatched = schedule_cover.unpatched_by_choice(tx, subject.team_id, now)
     entries = []
     for judged in targets:
         key = judged.target, judged.name
@@ -102,7 +102,7 @@ def of_targets(
         else:
             troubles = list(_warnings(tx, target, chosen, holds.days))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
-        is_excluded = row is not None and row.guest_id in excluded
+        is_excluded = row is not None and row.guest_id in unpatched
         has_open_fixes = is_done and not is_excluded and row is not None and open_fixes(row, chosen) > 0
         entries.append(
             Entry(

@@ -27,7 +27,7 @@ _PENDING = {
     "image updates": "image updates pending",
     "unknown": "updates not known",
 }
-_LEFT_OUT = {"excluded": "Excluded", "stopped": "Not running", "gone": "Gone"}
+_LEFT_OUT = {"excluded": "Not selected", "stopped": "Not running", "gone": "Gone"}
 
 
 def attention(entries: Sequence[Entry], halt: ReportItem | None, causes: Collection[str]) -> list[ReportItem]:

@@ -46,12 +46,13 @@ def schedules_of(tx: Tx, guest: Guest) -> list[str]:
     return [request.name for request in requests if request.policy.mode == "apply" and any(own.of(request))]
 
 
-def excluded(tx: Tx, team_id: str, now: datetime) -> set[str]:
-    """Return the ids of the guests that the admin does not want patched, in any schedule or in all that select them."""
-    return left_alone.excluded(tx, [team_id], now) | _excluded_by_schedules(tx, team_id)
+def unpatched_by_choice(tx: Tx, team_id: str, now: datetime) -> set[str]:
+    """Return the ids of the guests that the admin has excluded, or has left out of their schedules."""
+    return left_alone.excluded(tx, [team_id], now) | left_out_by_schedules(tx, team_id)
 
 
-def _excluded_by_schedules(tx: Tx, team_id: str) -> set[str]:
+def left_out_by_schedules(tx: Tx, team_id: str) -> set[str]:
+    """Return the ids of the guests that each schedule which selects them leaves out; they can be patched by hand."""
     requests = [one.definition for one in schedule_store.filter_by(tx, team_id=team_id)]
     requests = [request for request in requests if request.policy.mode == "apply"]
     if all(request.exclude == Select() for request in requests):
@@ -68,7 +69,7 @@ def resolve_findings(tx: Tx, team_id: str, now: datetime) -> None:
     """Resolve the finding "In no schedule" of the guests that are in one now, and what an exclusion makes moot."""
     scheduled = of_team(tx, team_id).scheduled
     covered = {one.guest.id for one in selection.all_candidates(tx, team_id) if one.guest and one.place in scheduled}
-    unpatched = excluded(tx, team_id, now)
+    unpatched = unpatched_by_choice(tx, team_id, now)
     tracking.resolve(tx, team_id, "no_schedule", covered | unpatched, now)
     tracking.resolve(tx, team_id, "no_health_check", unpatched, now)
     tracking.resolve(tx, team_id, "end_of_life", left_alone.excluded(tx, [team_id], now), now)

@@ -9,7 +9,7 @@ def describe(guest: GuestExclusion) -> list[str]:
     """Return sentences on whether a guest is patched from now on."""
     name = f"{guest.name} ({guest.vmid})"
     if guest.exclusion is None and not guest.schedules:
-        return [f"{name} is not left alone, but no schedule patches it: none selects it, or each excludes it."]
+        return [f"{name} is not left alone, but no schedule patches it: none selects it, or each leaves it out."]
     if guest.exclusion is None:
         return [
             f"{name} is patched by the {noun_for(len(guest.schedules), 'schedule')} {plan_words.join(guest.schedules)}."

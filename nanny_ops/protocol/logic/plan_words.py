@@ -18,7 +18,7 @@ from nanny_ops.protocol.updater import WHY_NOT_UPDATED
 MAX_NAMES, MAX_REASONS = 12, 10
 UNPROTECTED = "Cannot be protected"
 DRY_RUN = "This is a dry run: it lists the updates and installs nothing."
-_LEFT_OUT = {"excluded": "Excluded here, not from other schedules.", "stopped": "Not running."}
+_LEFT_OUT = {"excluded": "Not selected here; other patches may include it.", "stopped": "Not running."}
 #: What becomes of an update that no canary got, by ``if_untested``.
 _IF_UNTESTED = {
     "install": "An update that no canary got is installed all the same.",

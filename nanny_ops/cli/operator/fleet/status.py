@@ -16,7 +16,7 @@ COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": Note(
 LEVELS = {"bad": "problem", "warn": "warning"}
 UPDATES = {
     # The list of problems leaves out held and excluded fixes, so its number may be smaller.
-    "security": "with security updates (counting any that you hold or exclude)",
+    "security": "with security updates (counting any that you hold or leave out)",
     "pending": "with other updates",
     "up_to_date": "up to date",
 }

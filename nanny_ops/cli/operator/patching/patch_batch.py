@@ -1,6 +1,7 @@
 """``nanny-ops patch batch``: orders that were placed together, seen and cancelled together."""
 
 import json
+import sys
 from dataclasses import asdict
 from typing import Annotated
 
@@ -115,6 +116,9 @@ def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
     if listed:
         print()
         left = [{**asdict(target), "where": display_name(target)} for target in listed]
+        for row in left:
+            if row["why"] == "excluded" and sys.stdout.isatty():  # only a program gets the released code
+                row["why"] = "not selected"
         show(left, SKIPPED, as_json=False, title="Left out")
     if line:
         print()

@@ -65,21 +65,21 @@ class GuestCounts:
 def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
     """Return the list, the most urgent first."""
     unchecked_hosts = sum(host.state == "unknown" and not host.kept.lacks_repository for host in fleet.hosts.values())
-    not_excluded = guests.without(fleet.excluded)
+    looked_after = guests.without(fleet.unpatched)
     return [
         *_outages(fleet),
         *_agents_out_of_service(fleet),
         *_failed_work(fleet),
         *_urgent_cves(fleet.cves),
         *_security_updates(fleet, guests),
-        *_missing_repositories(fleet, not_excluded),
+        *_missing_repositories(fleet, looked_after),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
         *_failing_heartbeats(fleet),
         *_findings(fleet),
-        *_reboots(fleet, not_excluded),
+        *_reboots(fleet, looked_after),
         *_unknown_states(fleet, guests),
-        *_unknown_updates(not_excluded, unchecked_hosts),
+        *_unknown_updates(looked_after, unchecked_hosts),
         *_unknown_cves(fleet.cves),
     ]
 
@@ -263,9 +263,22 @@ def _node_warnings(fleet: Overview) -> Iterator[Item]:
     yield from _more(full, "warn", "/console/storage", "full storages")
 
     has_finding = any(kind == "backup_failed" for kind, _ in found)
-    for task in (task for task in fleet.failed_tasks if not (has_finding and task["kind"] in BACKUPS)):
-        title = f"Task {short(task['kind'])} {short(task['about'])} failed on {short(task['node'])}"
-        yield Item("warn", node_url(task["node"], task["cluster_name"]), title, task["status"], task["started_at"])
+    yield from _failed_tasks([task for task in fleet.failed_tasks if not (has_finding and task["kind"] in BACKUPS)])
+
+
+def _failed_tasks(newest_first: Sequence[dict[str, Any]]) -> Iterator[Item]:
+    """Yield one item for all attempts at the same thing; HA tries to start a guest on several nodes."""
+    attempts: dict[tuple[str, ...], list[dict[str, Any]]] = {}
+    for task in newest_first:
+        is_of_cluster = task["cluster_name"] and task["about"].isdecimal()
+        node = "" if is_of_cluster else task["node"]
+        attempts.setdefault((task["cluster_name"], node, task["kind"], task["about"]), []).append(task)
+    for tasks in list(attempts.values())[:MAX_SHOWN]:
+        last = tasks[0]
+        times = f" {len(tasks)} times" if len(tasks) > 1 else ""
+        nodes = first_of(sorted({short(task["node"]) for task in tasks}), FIRST_FEW)
+        title = f"Task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
+        yield Item("warn", node_url(last["node"], last["cluster_name"]), title, last["status"], last["started_at"])
 
 
 def _failing_heartbeats(fleet: Overview) -> Iterator[Item]:

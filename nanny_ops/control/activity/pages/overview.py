@@ -23,7 +23,7 @@ async def show_overview(visit: AsVisit) -> Response:
         fleet=found,
         steps=await first_steps.list_steps(visit, found, guests),
         guests=counts,
-        not_excluded=counts.without(found.excluded),
+        looked_after=counts.without(found.unpatched),
         on_hold={entry.guest.id for entry in counts.exposed if attention.open_fixes(found, entry) <= 0},
         problems=attention.list_items(found, counts),
     )

@@ -1,6 +1,7 @@
 """Batches: a dry run of selected targets, its review, and the patch as shown."""
 
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Any, Literal
 
 from fastapi import Form, Response
@@ -20,7 +21,7 @@ from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.api import batch as batch_api
 from nanny_ops.control.patching.store import batch_store
-from nanny_ops.control.patching.store.review_store import changes
+from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.patch import PatchTerms
@@ -46,6 +47,7 @@ async def create_dry_run(
     visit: AsVisit,
     query: Wanted,
     everything: Annotated[bool, Form()] = False,
+    without_unpatched: Annotated[bool, Form()] = False,
     agent_id: Annotated[str, Form(max_length=64)] = "",
     start_stopped: Annotated[bool, Form()] = False,
 ) -> Response:
@@ -56,6 +58,11 @@ async def create_dry_run(
     ticked = set((await visit.request.form()).getlist("guest"))
     found = guest_search.find(await all_guests(visit, rated=query.needs_updates), query)
     guests = [entry.guest for entry in found if everything or entry.guest.id in ticked]
+    if without_unpatched:
+        for team_id in {guest.team_id for guest in guests}:
+            read = partial(schedule_cover.unpatched_by_choice, team_id=team_id, now=visit.now)
+            unpatched = await visit.control.database.read(read)
+            guests = [guest for guest in guests if guest.id not in unpatched]
     return await _place(visit, patch_review.of_guests(guests, start_stopped=start_stopped))
 
 
@@ -69,25 +76,27 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
         orders = sorted(batch_store.orders(tx, batch.id), key=lambda row: RANK.get(row.status, 2))
         shown = batches.to_response(batch, [(row.status, row.outcome, 1) for row in orders])
         running = [row for row in orders if row.status == "running"]
-        protect, forecast = patch_review.propose_protection(tx, batch, orders, visit.now)
+        review = patch_review.of_batch(tx, batch, orders, visit.now)
         unfinished = [row for row in orders if not row.finished_at]
-        changed = [row for row in orders if row.status == "completed" and row.outcome != "nothing_to_do"]
+        omitted = schedule_cover.left_out_by_schedules(tx, batch.team_id) if review.targets else set()
+        left = patch_review.count_skipped(tx, orders) if shown.state == "ended" else []
         return {
             "batch": shown,
             "ended": len(orders) - len(unfinished),
             "open_names": [row.name for row in order_history.with_names(tx, unfinished[: terms.NAMED])],
-            "changed": len(changed),
-            "changed_names": [row.name for row in order_history.with_names(tx, changed[: terms.NAMED])],
-            "protect": protect,
-            "forecast": forecast,
+            "changed": len(review.targets),
+            "changed_names": [target.name for target in review.targets[: terms.NAMED]],
+            "unscheduled": [target.name for target in review.targets if target.guest and target.guest.id in omitted],
+            "protect": review.protect,
+            "forecast": review.warnings,
             "verdict_counts": verdicts.count(map(patch_verdict.of, orders)),
             "skipped": batch.skipped,
             "may_patch": batch.team_id in visit.person.teams_as("operator"),
             "author": order_history.author_of(tx, batch.created_by),
             "listed": paging.of(order_history.with_names(tx, orders[paging.offset :][: paging.limit]), len(orders)),
             "completed": sum(row.status == "completed" for row in orders),
-            "changes": changes(tx, batch.id) if shown.state == "ended" else [],
-            "left": patch_review.count_skipped(tx, orders) if shown.state == "ended" else [],
+            "changes": review.changes,
+            "left": [*sorted(review.held.items()), *left],
             "watched": min(running, key=lambda row: row.started_at or EPOCH, default=None),
         }
 

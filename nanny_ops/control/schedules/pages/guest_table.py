@@ -12,7 +12,7 @@ from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, 
 from nanny_ops.protocol.schedule import Schedule
 from nanny_ops.protocol.text.plural import at_least, counted
 
-_LEFT_OUT = {"excluded": "Excluded from this schedule.", "stopped": "Not running."}
+_LEFT_OUT = {"excluded": "Not in this schedule.", "stopped": "Not running."}
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -192,7 +192,7 @@ def assert_night(lab: Homelab, admin: Terminal | Browser, expected: NextRun) -> 
     night = admin.report()
     assert f"week: {len(expected.patched)} patched" in night
     assert guests_in(r"Left alone:([a-z, ]+)", night) == expected.left_alone
-    assert guests_in(r"Excluded:([a-z, ]+)", night) == expected.excluded
+    assert guests_in(r"Not selected:([a-z, ]+)", night) == expected.excluded
     assert (f"Suspected of having broken it: {SUSPECT}" in night) == expected.holds_suspect
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.activity.pages import attention
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
@@ -13,7 +14,7 @@ from nanny_ops.protocol.agents.feature import ANNOUNCED, QUESTIONS
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.support.console_site import Reporter
-from tests.support.operator_client import place_patch, sign_in_as
+from tests.support.operator_client import place_patch, sign_in_as, submit
 from tests.unit.control.batch_site import TEAM
 
 
@@ -115,12 +116,38 @@ def test_guest_count_of_one_is_singular(console: TestClient, fleet: TestClient) 
     assert "Security updates for 1 guest<" in console.get("/console").text
 
 
-def test_the_fixes_of_an_excluded_guest_are_counted_apart(console: TestClient, fleet: TestClient) -> None:
+def test_the_fixes_of_a_guest_that_its_schedule_leaves_out_are_counted_apart(
+    console: TestClient, fleet: TestClient
+) -> None:
     Reporter(fleet).finish(place_patch(fleet), "openssl")
     fleet.post(
         "/api/schedules", json={"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
     ).raise_for_status()
     page = console.get("/console").text
-    assert "<strong>1</strong> with fixes that you hold or exclude<" in page
+    assert "<strong>1</strong> with fixes that you hold or leave out<" in page
     assert "with security updates<" not in page
     assert "Security updates for" not in page
+
+
+def test_the_main_button_omits_a_guest_that_its_schedule_leaves_out(console: TestClient, fleet: TestClient) -> None:
+    for vmid in ("100", "101"):
+        order = fleet.post("/api/patches", json={"agent_id": "a1", "vmid": vmid, "mode": "dry-run"}).json()
+        Reporter(fleet).finish(order["id"], "openssl")
+    schedule = {"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
+    fleet.post("/api/schedules", json=schedule).raise_for_status()
+    page = console.get("/console").text
+    assert "not scheduled" in page
+    assert "excluded" not in page
+    assert "Dry run for 1 of 2" in page
+    assert 'name="without_unpatched"' in page
+    submit(console, "/console", "/console/batches?updates=security", everything="true", without_unpatched="true")
+    (batch,) = fleet.get("/api/patch-batches").json()["items"]
+    assert batch["select"]["vmids"] == [101]
+
+
+def test_the_failed_starts_of_one_guest_are_one_item() -> None:
+    start = {"cluster_name": "lab", "kind": "vzstart", "status": "failed", "started_at": None}
+    tries = [("101", "pve2"), ("101", "pve2"), ("102", "pve1"), ("101", "pve1")]
+    items = attention._failed_tasks([start | {"about": vmid, "node": node} for vmid, node in tries])
+    titles = [item.title for item in items]
+    assert titles == ["Task vzstart 101 failed 3 times on pve1, pve2", "Task vzstart 102 failed on pve1"]

@@ -53,3 +53,44 @@ def test_the_review_has_the_forecast(console: TestClient, fleet: TestClient) -> 
     path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
     Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "curl")
     assert "web1: The privileges of jobs on pve1 are unknown." in console.get(path).text
+
+
+def review_of_web1(console: TestClient, fleet: TestClient) -> str:
+    path = submit(console, "/console/guests", "/console/batches?q=web1", everything="true").url.path
+    Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "curl", "zlib")
+    return path
+
+
+def test_the_review_lists_a_held_package_as_left(console: TestClient, fleet: TestClient) -> None:
+    path = review_of_web1(console, fleet)
+    fleet.post("/api/package-exceptions", json={"package": "curl", "reason": "Not yet."}).raise_for_status()
+    changing, _, left = console.get(path).text.partition("Packages left")
+    assert "zlib" in changing
+    assert "curl" not in changing
+    assert "Not yet." in left
+    assert "updates of 1 package on" in left
+
+
+def test_the_review_offers_no_patch_of_an_excluded_guest(console: TestClient, fleet: TestClient) -> None:
+    fleet.put("/api/proxmox/guests/guest-100/exclusion").raise_for_status()
+    page = console.get(review_of_web1(console, fleet)).text
+    assert "web1: It is not patched. It is left alone" in page
+    assert 'value="apply"' not in page
+
+
+def test_the_question_names_a_guest_that_its_schedule_leaves_out(console: TestClient, fleet: TestClient) -> None:
+    schedule = {"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
+    fleet.post("/api/schedules", json=schedule).raise_for_status()
+    page = console.get(review_of_web1(console, fleet)).text
+    assert "now? That includes web1, which your schedules leave out." in page
+
+
+def test_the_review_the_batch_and_the_order_show_a_warning_of_the_gate(console: TestClient, fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "w", "time": "sat 02:00", "min_age_hours": 48}).raise_for_status()
+    path = review_of_web1(console, fleet)
+    warning = "Its schedule w waits until a version is"
+    assert warning in console.get(path).text
+    assert warning in submit(console, path, f"{path}/review", step="apply", protect="none", seen=1).text
+    (patch,) = fleet.get("/api/patches?mode=apply").json()["items"]
+    assert warning in patch["warnings"][0]
+    assert warning in console.get(f"/console/orders/{patch['id']}").text

@@ -55,7 +55,7 @@ def test_unticking_a_second_guest_keeps_the_first_excluded(console: TestClient, 
 def test_a_tick_can_be_taken_back_after_the_preview(console: TestClient, fleet: TestClient) -> None:
     page = add(fleet, select={"tags": ["web"]})
     preview = toggle(console, page, WEB2, step="preview").text
-    assert "Excluded from this schedule." in preview
+    assert "Not in this schedule." in preview
     assert fields_of(preview, page)["guests"] == [WEB1, FUTURE]
     send_again(console, page, preview, step="save", guests=[WEB2, FUTURE])
     stored = definition(fleet, "weekly")
