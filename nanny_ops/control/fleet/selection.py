@@ -134,7 +134,7 @@ def choose(
             if is_interrupted or candidate.place in rebooting():
                 reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
-            reason = ("excluded", "It matches an exclusion.")
+            reason = ("excluded", "The selection leaves it out.")
         if reason is None:
             found.targets.append(candidate)
             continue
