@@ -25,6 +25,7 @@ from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.package_exception import PackageException
+from nanny_ops.protocol.package_name import stands_for
 from nanny_ops.protocol.patch_report import System
 
 #: Orders in the history.
@@ -46,8 +47,8 @@ class TargetDetail:
     orders: list[NamedOrder]
 
     def is_held(self, package: str) -> bool:
-        """Return whether one of the holds matches a package."""
-        return first_match(package, [row.package for row in self.holds]) is not None
+        """Return whether one of the holds matches a package, an application or an image."""
+        return any(first_match(package, [row.package]) or stands_for(row.package, package) for row in self.holds)
 
 
 def agent_on(tx: Tx, resource: proxmox_store.Guest | proxmox_store.Node) -> Agent | None:

@@ -1,7 +1,7 @@
 """Package exceptions: added by users, merged into the exclusions of each order, and shown with every result."""
 
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from operator import attrgetter
 
@@ -22,17 +22,20 @@ from nanny_ops.control.patching.store.hold_store import HeldPackage
 from nanny_ops.control.support import unknown_id
 from nanny_ops.control.updaters import store as application_store
 from nanny_ops.errors import NotFound, ValidationFailed
-from nanny_ops.protocol import image_name, updater
+from nanny_ops.protocol import image_name, package_name, updater
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
 from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
+from nanny_ops.protocol.text.plural import first_of
 
 #: The request field that names the object, by scope.
 OBJECTS: dict[HoldScope, str] = {"fleet": "", "group": "tag", "host": "agent_id", "guest": "guest_id"}
 #: All must be equal: clients change a reason or an end by adding the new exception and then removing the old.
 IDENTITY = attrgetter("package", "scope", "object", "reason", "expires_at")
+#: Applications and images that a hint names.
+MAX_NAMED = 5
 
 
 @dataclass(frozen=True)
@@ -49,6 +52,8 @@ def add(tx: Tx, person: Person, request: ExceptionRequest, now: datetime) -> tup
     An active exception with the same package, object, reason and end is returned instead. Raises
     ValidationFailed, NotFound, Forbidden.
     """
+    if "/" in request.package and image_name.parse(request.package):  # no package has a slash
+        request = replace(request, package=image_name.as_package(request.package.removeprefix(image_name.PREFIX)))
     _check(request)
     row = HeldPackage(
         id=f"exception-{uuid.uuid4()}",
@@ -108,28 +113,40 @@ def reach(tx: Tx, row: HeldPackage, now: datetime) -> Reach:
 
 
 def hint(tx: Tx, row: HeldPackage) -> str:
-    """Return a warning if an exception matches no known package or no known tag, else an empty text."""
+    """Return a warning if an exception matches nothing known, or name its applications and images; else empty."""
     tagged = Select(tags=[row.object] if row.scope == "group" else [])
     return " ".join(filter(None, [*selection_warning.find(tx, row.team_id, tagged, Select()), _package_hint(tx, row)]))
 
 
+def _applications_and_images(tx: Tx, team_id: str) -> dict[str, str]:
+    """Return those of a team's guests in words, by their names among packages."""
+    found = {}
+    for status in application_store.statuses(tx, team_id):
+        for application in status.application_statuses:
+            found[updater.as_package(application.name)] = f"the application {application.name}"
+    for status in image_store.statuses(tx, [team_id]):
+        for item in Known.of(status).tracked:
+            found[image_name.as_package(item.image)] = f"the image {item.image}"
+    return found
+
+
 def _package_hint(tx: Tx, row: HeldPackage) -> str:
-    if image_name.is_image(row.package):
-        running = {
-            item.image for status in image_store.statuses(tx, [row.team_id]) for item in Known.of(status).tracked
-        }
-        if any(image_name.matches(image, row.package) for image in running):
+    others = _applications_and_images(tx, row.team_id)
+    if covered := sorted(words for name, words in others.items() if package_name.stands_for(row.package, name)):
+        if not package_name.is_for_package_manager(row.package):
             return ""
+        return f"'{row.package}' stands for {first_of(covered, MAX_NAMED)}, and for any package of that name."
+    if image_name.is_image(row.package):
         return f"'{row.package}' matches no image that a guest is known to run; see 'nanny-ops image list'."
     if updater.is_application(row.package):
-        names = (item.name for one in application_store.statuses(tx, row.team_id) for item in one.application_statuses)
-        if any(updater.matches(name, row.package) for name in names):
-            return ""
         return f"'{row.package}' matches no application that a guest is known to have; see 'nanny-ops updates'."
     known = package_store.names(tx, row.team_id)
     if package_pattern.is_known(row.package, known):
         return ""
     warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
+    for spelling in (updater.as_package(row.package), image_name.as_package(f"*/{row.package}")):
+        if any(package_name.stands_for(spelling, name) for name in others):
+            return f"{warning} A pattern covers only packages unless it has a prefix, as '{spelling}'."
     meant = package_pattern.suggest(row.package, known)
     if meant.endswith("*"):
         return f"{warning} For all packages whose names begin so, hold '{meant}'."

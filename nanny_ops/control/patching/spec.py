@@ -5,6 +5,7 @@ from typing import Any, Literal
 
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
 from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
@@ -98,6 +99,17 @@ class PatchSpec(PatchOptions):
         if (limits := self.snapshot_limits) is None:
             return self.shown()
         return self.shown() | {"snapshot_keep": limits.count, "snapshot_max_age_hours": limits.hours}
+
+    @property
+    def excluded_on_node(self) -> list[str]:
+        """Return the exclusions that its agent gets, which knows applications and images only by their prefixes."""
+        names = self.excluded
+        others = namesakes([*self.exclude, *(hold.name for hold in self.holds)])  # a suspect has its exact name
+        if self.run_updaters:
+            names += filter(is_application, others)
+        if self.update_images:
+            names += filter(is_image, others)
+        return names
 
     def shown(self) -> dict[str, Any]:
         """Return the fields that both its agent and the API get."""

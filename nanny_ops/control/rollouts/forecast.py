@@ -27,6 +27,7 @@ from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.image_name import as_package
+from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
@@ -204,7 +205,8 @@ class Planner:
     def _excluded(self, machine: Candidate) -> list[str]:
         guest = machine.guest and TaggedGuest(machine.guest.id, machine.guest.tags)
         holds = hold.of(self._exceptions, machine.agent, guest, machine.target) if machine.agent else []
-        return [*self._terms.policy.exclude, *(item.name for item in holds)]
+        names = [*self._terms.policy.exclude, *(item.name for item in holds)]
+        return [*names, *namesakes(names)]
 
     def _images(self, machine: Candidate, known: patch_status_store.Upkeep) -> list[PlannedImage]:
         if known.images is None or machine.agent is None or image.obstacle(self._tx, machine.agent):

@@ -2,8 +2,10 @@
 
 import shlex
 import sys
+from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
+from operator import attrgetter
 from typing import Annotated, Any
 
 import typer
@@ -13,7 +15,7 @@ from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.hints import command_hint
-from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick, suggestion
+from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, find_agent, pick, suggestion
 from nanny_ops.cli.terminal.table import (
     AsJson,
     Column,
@@ -30,7 +32,11 @@ from nanny_ops.cli.terminal.table import (
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
+from nanny_ops.protocol.package_name import stands_for
 from nanny_ops.protocol.text.clock import now, stamp
+
+#: Holds that agree in these differ only in their reason or their end.
+SUBJECT = attrgetter("team_id", "package", "version", "scope", "tag", "agent_id", "guest_id")
 
 
 class HoldGroup(NounGroup):
@@ -44,21 +50,48 @@ class HoldGroup(NounGroup):
         super().check_command(ctx, args)
 
 
-def _hold_id(client: Client, typed: str, where: str) -> str:
-    """Return the id of the hold of a package, or with a prefix; the hold of a user goes before a schedule's."""
+def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
+    """Return the ids for a name or the prefix of an id, newest first; the hold of a user goes before a suspect's.
+
+    There are several if a name is held twice for the same place. Raises NotFound, Conflict.
+    """
     if short_id.FULL_ID.fullmatch(typed):
-        return typed
+        return [typed]
     active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    named = [hold for hold in active if typed in (hold.package, hold.label)]
+    named = [hold for hold in active if typed in (hold.package, hold.label) or _is_namesake(hold, typed)]
     if not named:
-        return _unnamed(typed, active)
-    there = [hold for hold in named if not where or where in _places(hold)]
+        return [_unnamed(typed, active)]
+    there = _held_for(client, named, where) if where else named
     if not there:
         raise NotFound(f"'{typed}' is not held for {where}. {_choices(named)}")
-    chosen = [hold for hold in there if not hold.version] or there
-    if len(chosen) > 1:
+    exact = [hold for hold in there if typed in (hold.package, hold.label)] or there
+    chosen = [hold for hold in exact if not hold.version] or exact
+    if len(set(map(SUBJECT, chosen))) > 1:
         raise Conflict(f"'{typed}' has {len(chosen)} holds. {_choices(chosen)}")
-    return chosen[0].id
+    return [hold.id for hold in chosen]
+
+
+def _is_namesake(hold: PackageException, name: str) -> bool:
+    """Return whether a hold spells an application or image in another way; a pattern is found only by itself."""
+    if {"*", "?"} & {*name, *hold.package}:
+        return False
+    return stands_for(name, hold.package) or stands_for(hold.package, name)
+
+
+def _held_for(client: Client, holds: list[PackageException], where: str) -> list[PackageException]:
+    """Return the holds for a place, by each of the names that ``hold add`` takes."""
+    if found := [hold for hold in holds if where in _places(hold) or where.lower() == hold.tag]:
+        return found
+    with suppress(NotFound):
+        guest = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")
+        # A suspect that is held on several guests has only their names.
+        of_several = [hold for hold in holds if hold.version and hold.scope == "fleet"]
+        found = [hold for hold in holds if hold.guest_id == guest["id"]]
+        return found + [hold for hold in of_several if guest["name"] in _places(hold)]
+    with suppress(NotFound):
+        agent_id = find_agent(client, where)["agent_id"]
+        return [hold for hold in holds if hold.agent_id == agent_id]
+    return []
 
 
 def _unnamed(typed: str, active: list[PackageException]) -> str:
@@ -84,8 +117,12 @@ def _places(hold: PackageException) -> list[str]:
 
 def _choices(holds: list[PackageException]) -> str:
     """Return how to name each of several holds; only those that nothing else tells apart need their ids."""
+    holds = list({SUBJECT(hold): hold for hold in holds}.values())
     names = [shlex.join([hold.label, "--where", *_places(hold)[:1]]) for hold in holds]
-    unique = [name if names.count(name) == 1 else hold.id for name, hold in zip(names, holds, strict=True)]
+    unique = [
+        name if names.count(name) == 1 else f"{hold.id} ({hold.reason})"
+        for name, hold in zip(names, holds, strict=True)
+    ]
     return f"Give one of these: {'; '.join(unique)}"
 
 
@@ -115,14 +152,14 @@ Where = Annotated[
         "--guest",
         "--host",
         "--tag",
-        help="If it has several holds: the name of the guest, host or tag; or team.",
+        help="If it has several holds: the guest, host or tag; or team.",
     ),
 ]
 
 
 @app.command("add")
 def add(
-    package: Annotated[str, typer.Argument(help="The package's name, or a quoted pattern such as 'linux-image-*'.")],
+    package: Annotated[str, typer.Argument(help="A package, application or image, or a pattern such as 'php*'.")],
     reason: Annotated[str, typer.Option(help="Reason, shown with every order and result.")],
     tag: Annotated[str, typer.Option(help="Only on guests and agents with this tag.")] = "",
     agent: Annotated[str, typer.Option("--agent", "--host", help="Only on this agent's host, not its guests.")] = "",
@@ -188,7 +225,7 @@ def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
 def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -> None:
     """Show one hold."""
     with connect() as client:
-        found = client.exception(_hold_id(client, exception, where))
+        found = client.exception(_hold_ids(client, exception, where)[0])
     show_one(asdict(found) if as_json else _summary(found), as_json=as_json)
 
 
@@ -196,14 +233,17 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 def remove(exception: Key, where: Where = "") -> None:
     """Release a hold, also one of a schedule; running orders keep it."""
     with connect() as client:
-        ended = client.remove_exception(_hold_id(client, exception, where))
+        *twins, ended = [client.remove_exception(key) for key in _hold_ids(client, exception, where)]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    others = [hold for hold in active if hold.package == ended.package]
+    others = [hold for hold in active if hold.package == ended.package or _is_namesake(hold, ended.package)]
     if ended.version:
         following = "" if others else f" The next run installs it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
     else:
         typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
+    if twins:
+        reasons = "; ".join(hold.reason for hold in (*twins, ended))
+        typer.echo(printable(f"It had {len(twins) + 1} holds there: {reasons}"), err=True)
     print_affected_orders(ended, "no longer leaves")
     for hold in others:
         still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"

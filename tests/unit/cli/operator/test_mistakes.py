@@ -105,6 +105,43 @@ def test_a_hold_is_found_by_its_package(run: Run) -> None:
     assert "exception-" not in run("hold remove nginx").output
 
 
+@pytest.mark.parametrize("place", ["--guest 100", "--guest web1", "--tag Web", "--host pve1"])
+def test_a_hold_is_removed_with_the_options_that_added_it(run: Run, place: str) -> None:
+    other = answer(run, "hold add nginx --reason r --guest 101")["id"]
+    run(f"hold add nginx --reason r {place}")
+    run(f"hold remove nginx {place}")
+    with pytest.raises(NotFound, match="nginx --where web2"):
+        run(f"hold remove nginx {place}")
+    assert [hold["id"] for hold in answer(run, "hold list")] == [other]
+
+
+def test_a_package_that_is_held_twice_for_one_place_is_released_by_its_name(run: Run) -> None:
+    run("hold add nginx --reason first")
+    run("hold add nginx --reason second --days 3")
+    other = answer(run, "hold add nginx --reason r --tag web")["id"]
+    with pytest.raises(Conflict) as refusal:
+        run("hold remove nginx")
+    assert "exception-" not in str(refusal.value)
+    assert "It had 2 holds there" in run("hold remove nginx --where team").stderr
+    assert [hold["id"] for hold in answer(run, "hold list")] == [other]
+
+
+@pytest.mark.parametrize(
+    ("added", "removed"),
+    [
+        ("app:notes", "notes"),
+        ("notes", "app:notes"),
+        ("image:ghcr.io/makers/varnish:7", "varnish"),
+        ("ghcr.io/makers/varnish:7", "ghcr.io/makers/varnish:7"),
+    ],
+)
+def test_an_application_or_image_is_released_by_its_listed_name(run: Run, added: str, removed: str) -> None:
+    run(f"hold add {added} --reason r")
+    run("hold add 'app:*' --reason r")
+    run(f"hold remove {removed}")
+    assert [hold["package"] for hold in answer(run, "hold list")] == ["app:*"]
+
+
 def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
     assert "'ngnix*' matches no package" in run("hold add 'ngnix*' --reason r").stderr
     assert "no longer held back" in run("hold remove 'ngnix*'").stdout
