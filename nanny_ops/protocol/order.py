@@ -101,5 +101,7 @@ class Order:
     silent_since: str | None = None
     #: Until when its target is reserved for it.
     holds_until: str | None = None
+    #: The id of its guest if that has left the VMID of ``target`` since; else empty.
+    former_guest_id: str = ""
     #: Of a patch that has ended: how it has left its target.
     verdict: TargetVerdict | None = None

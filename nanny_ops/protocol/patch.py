@@ -206,6 +206,8 @@ class PatchOperation(PatchOptions):
     target: str
     lxc_id: str
     vmid: str
+    #: The id of its guest if that has left the VMID of ``target`` since; else empty.
+    former_guest_id: str = ""
     script_id: str
     script_url: str
     script_args: str

@@ -253,8 +253,9 @@ def _source(context: MergeContext) -> Source:
     everywhere, on_node = complete_list(context), context.report.guests
 
     def lacks(guest: Record) -> bool:
-        if everywhere is not None:
-            return guest.vmid not in everywhere
+        if everywhere is not None and guest.vmid not in everywhere:
+            return True
+        # Its VMID may be in use again on a node that has not reported yet. With a twin here, that is no migration.
         return on_node is not None and guest.node == context.report.node and guest.vmid not in on_node
 
     place = context.place

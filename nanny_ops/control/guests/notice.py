@@ -7,6 +7,15 @@ from nanny_ops.control.guests.identity import Identity
 from nanny_ops.control.guests.store.record_store import Record
 
 KIND = "guest.notice"
+#: What follows the guest's name in the subject of a message, by the event's ``verdict``.
+TITLES: dict[str, str] = {
+    Identity.SAME: "its patch settings have followed it",
+    Identity.SET_BACK: "restored, with its patch settings",
+    Identity.COPY: "a copy, with the patch settings of its original",
+    Identity.UNCLEAR: "is this a known guest?",
+    Identity.NEW: "a new guest, without the patch settings of the other",
+    "gone": "gone; its patch settings are kept",
+}
 
 
 def kept(identity: Identity, guest: Record, before: Record, word: Word) -> Change:
@@ -28,7 +37,7 @@ def kept(identity: Identity, guest: Record, before: Record, word: Word) -> Chang
 def not_inherited(guest: Record, other: Record, word: Word) -> Change:
     """Say that the word on a guest does not hold for one that has its VMID or its name."""
     reason = (
-        f"{guest.label} is another guest than {other.label} of {other.node}, and does not get its settings: "
+        f"{guest.label} is not the guest that was known as {other.label}, and does not get its settings: "
         f"{_describe(word)}. If they should apply: {'; '.join(_to_repeat(word, guest))}"
     )
     return _change(Identity.NEW, guest, other, reason)

@@ -38,7 +38,8 @@ def after_loss(tx: Tx, team_id: str, guest_ids: Collection[str], now: datetime) 
     for record in record_store.with_ids(tx, team_id, guest_ids):
         record_store.put_signs(tx, record.id, replace(record.signs, was_gone=True))
         # Tags are not lost with a guest: a backup has them, and short-lived guests with a tag would fill the mailbox.
-        if word := words.on(replace(record, signs=replace(record.signs, tags=""))):
+        word = words.on(replace(record, signs=replace(record.signs, tags="")))
+        if word and all(word.without(words.on(copy)) for copy in _copies(tx, record)):
             notices.append(notice.gone(record, word))
     return notices
 
@@ -70,6 +71,14 @@ def before_deletion(tx: Tx, scope: str, now: datetime) -> None:
         if Words(tx, record.team_id, now).on(record):
             recognition.vacate(tx, record, now)
             schedule_numbers.settle(tx, record.team_id)
+
+
+def _copies(tx: Tx, original: Record) -> Iterator[Record]:
+    """Yield the existing copies of a guest; one of them with its word is the end of a careful restore."""
+    known = [Known(id=original.id, signs=original.signs)]
+    for other in record_store.resembling(tx, original.team_id, [original.signs]):
+        if other.gone_at is None and identity.decide(other.signs, GuestTasks(), known).identity is Identity.COPY:
+            yield other
 
 
 def _are_one_guest(outdated: Record, current: Record) -> bool:

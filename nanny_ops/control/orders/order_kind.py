@@ -310,6 +310,7 @@ def to_order(order: StoredOrder) -> Order:
         updated_at=stamp(order.updated_at),
         expires_at=None if order.expires_at == NEVER else stamp_optional(order.expires_at),
         parent_id=order.placed_with,
+        former_guest_id=order.guest_id or "",
         result=order.result,
         delivered_at=stamp_optional(order.delivered_at),
         started_at=stamp_optional(order.started_at),

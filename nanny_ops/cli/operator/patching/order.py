@@ -197,7 +197,7 @@ def summary(order: Order, places: Places) -> dict[str, Any]:
         "order": order.id,
         "kind": order.kind,
         **({"playbook": order.spec["playbook"]} if order.kind == "playbook" else {}),
-        "where": places.with_host(order.agent_id, order.target),
+        "where": places.with_host(order.agent_id, order.target, order.former_guest_id),
         "status": order.status,
         "outcome": order.outcome,
         "reason": order.reason,

@@ -100,9 +100,10 @@ def show_patch(
         if watch:
             follow(client, operation, as_json=as_json)
         else:
-            where = (
-                "" if as_json else Places(client, [operation.target]).with_host(operation.agent_id, operation.target)
-            )
+            where = ""
+            if not as_json:
+                places = Places(client, [operation.target])
+                where = places.with_host(operation.agent_id, operation.target, operation.former_guest_id)
             show_order(operation, as_json=as_json, where=where)
 
 

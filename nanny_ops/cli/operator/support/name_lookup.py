@@ -3,6 +3,7 @@
 import difflib
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cache, partial
 from typing import Any
 
 from nanny_ops.cli.operator.support.short_id import match
@@ -88,6 +89,7 @@ class Places:
     def __init__(self, client: Client, targets: Iterable[str]) -> None:
         """Fetch the names of some targets, such as ``lxc:101`` and ``host``."""
         vmids = sorted({target_key.parse(target).vmid for target in targets} - {""})
+        self._former_name = cache(partial(_name_of_guest, client))
         self._hosts = {agent["agent_id"]: agent for agent in client.agents(ALL)}
         self._guests = {
             (guest["cluster"] or guest["agent_id"], guest["vmid"]): guest["name"]
@@ -99,23 +101,33 @@ class Places:
         """Return the name of an agent's host, or the id of one that is not known."""
         return str(self._hosts.get(agent_id, {}).get("hostname") or agent_id)
 
-    def target(self, agent_id: str, target: str) -> str:
+    def target(self, agent_id: str, target: str, former_guest_id: str = "") -> str:
         """Write ``lxc:101`` as ``101 web1``, and the host as its name."""
         vmid = target_key.parse(target).vmid
         if not vmid:
             return self.host(agent_id) or target
+        if former_guest_id:
+            return f"{vmid} {self._former_name(former_guest_id)}".strip()
         cluster = self._hosts.get(agent_id, {}).get("cluster") or agent_id  # a standalone node is its own scope
         return f"{vmid} {self._guests.get((cluster, int(vmid)), '')}".strip()
 
-    def with_host(self, agent_id: str, target: str) -> str:
+    def with_host(self, agent_id: str, target: str, former_guest_id: str = "") -> str:
         """Format a target with its host: ``101 web1 on pve1``."""
-        called, host = self.target(agent_id, target), self.host(agent_id)
+        called, host = self.target(agent_id, target, former_guest_id), self.host(agent_id)
         return called if host in (called, "") else f"{called} on {host}"
 
     def of(self, order: Mapping[str, Any]) -> dict[str, str]:
         """Return the cells ``where`` and ``host`` of an order."""
         agent_id = order["agent_id"]
-        return {"where": self.target(agent_id, order["target"]), "host": self.host(agent_id)}
+        where = self.target(agent_id, order["target"], order.get("former_guest_id", ""))
+        return {"where": where, "host": self.host(agent_id)}
+
+
+def _name_of_guest(client: Client, guest_id: str) -> str:
+    try:
+        return str(client.inventory_item("guests", guest_id)["name"])
+    except NotFound:  # it has turned up in a cluster that is another team's by now
+        return ""
 
 
 def to_vmid(client: Client, name: str) -> str:

@@ -296,7 +296,10 @@ def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, sent: SentBody)
         names -= {field.name for field in fields(ScheduleRequest)}
     if body.careful and _becomes_careful(old, body):
         names -= careful.WORDS.keys()
-    return sent.keep(body, old, names)
+    kept = sent.keep(body, old, names)
+    if body.select != replace(old.select, guest_ids=[]):  # ids that the client cannot see would narrow its new choice
+        return replace(kept, select=body.select)
+    return kept
 
 
 def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:

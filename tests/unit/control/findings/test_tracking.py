@@ -160,16 +160,16 @@ def test_a_mute_for_some_days_ends(site: Site) -> None:
     assert (listed(site)[0].state, len(told(site))) == ("open", 1)
 
 
-def test_a_guest_that_gets_the_vmid_of_a_deleted_one_does_not_get_its_mute(site: Site) -> None:
+def test_a_mute_stays_with_its_guest_under_a_new_name_or_vmid(site: Site) -> None:
     see(site, "None.")
     key = listed(site)[0].id
     site.database.write_now(lambda tx: finding_service.mute(tx, site.person, key, "No data", None, site.now))
-    renamed, successor = replace(SIGHTING, name="www (101)"), replace(SIGHTING, name="mail (101)")
+    renamed, restored = replace(SIGHTING, name="www (101)"), replace(SIGHTING, name="www (114)")
     states = []
-    for sightings in ([renamed], [], [successor]):
+    for sightings in ([renamed], [], [restored]):
         site.database.write_now(lambda tx, seen=sightings: tracking.record(tx, TEAM, seen, site.now))
         states += [item.state for item in listed(site)]
-    assert states == ["muted", "resolved", "open"]
+    assert states == ["muted", "resolved", "muted"]
 
 
 def test_a_storage_between_the_limits_opens_nothing_and_keeps_a_true_detail(site: Site) -> None:

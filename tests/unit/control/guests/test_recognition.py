@@ -10,7 +10,7 @@ from nanny_ops.control.activity import order_history
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store, selection_store, snapshot_store
-from nanny_ops.control.gate import exclusion
+from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.guests import succession
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import relocation
@@ -64,7 +64,7 @@ class Home(Site):
     def say_everything(self, vmid):
         key = self.guest(vmid).id
         hold = hold_store.HeldPackage("exception-1", TEAM, "guest", key, "nginx", "old API", PERSON.id, self.now)
-        self.database.write_now(lambda tx: exclusion.exclude(tx, PERSON, key, ExclusionRequest(), self.now))
+        self.database.write_now(lambda tx: guest_exclusion.exclude(tx, PERSON, key, ExclusionRequest(), self.now))
         self.database.write_now(lambda tx: hold_store.add(tx, hold))
         self.schedule("others", 1, all=True, exclude=Select(vmids=[vmid]))
         self.schedule("own", 2, select=Select(vmids=[vmid]))
@@ -140,6 +140,15 @@ def test_successor_starts_empty_and_the_word_waits_for_its_guest(home, is_seen, 
     assert home.word_on(104) == set()
 
 
+def test_restore_is_no_copy_while_the_successor_on_another_node_is_unreported(home):
+    key = home.guest(104).id
+    home.put(104, "blog", 5, node="pve2")
+    home.put(110, "db", 9, "restored")
+    home.all_say()
+    assert home.guest(110).id == key
+    assert home.word_on(104) == set()
+
+
 def test_guests_that_exchange_their_vmids_take_their_words_along(home):
     home.put(101, "db", 4)
     home.put(104, "web", 1)
@@ -158,6 +167,17 @@ def test_restore_beside_the_original_gets_the_word_with_one_warning(home, name, 
     assert rule.severity(home.notices()[0]) == "warning"
     text = home.database.read_now(lambda tx: event_text.describe(tx, TEAM, home.notices()[0]))
     assert "nanny-ops guest include 114" in text.lines[0]
+
+
+@pytest.mark.parametrize(("is_included", "verdicts"), [(False, ["copy"]), (True, ["copy", "gone"])])
+def test_loss_of_an_original_is_told_only_if_its_copy_lacks_the_word(home, is_included, verdicts):
+    home.put(114, "db", 4)
+    home.all_say()
+    key = home.guest(114).id
+    if is_included:
+        home.database.write_now(lambda tx: guest_exclusion.include(tx, PERSON, key, home.now))
+    home.destroy(104)
+    assert home.verdicts() == verdicts
 
 
 def test_clone_starts_empty_and_only_a_namesake_is_told_of(home):
