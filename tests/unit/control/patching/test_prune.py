@@ -15,7 +15,7 @@ from nanny_ops.control.notifications import rule
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune
-from nanny_ops.errors import Conflict, Forbidden, NotFound
+from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.operation import Ack
@@ -246,3 +246,39 @@ def test_an_automatic_removal_that_is_put_off_notifies_nobody_and_leaves_its_rea
     counts = site.write(lambda tx: activity_store.count_by_status(tx, wanted))
     assert ("failed" in counts) is not is_planned
     assert "ZFS holds it." in {row.name: row for row in site.rows(vmid=100)}["nanny-0"].why
+
+
+@pytest.mark.safeguard
+def test_an_age_alone_removes_by_no_count_and_a_count_alone_by_no_age(site: Site) -> None:
+    site.wait(days=9)
+    assert going(order(site, dry=True, keep=3)) == {}
+    assert going(order(site, dry=True, older_than_hours=1000)) == {}
+
+
+@pytest.mark.safeguard
+def test_a_foreign_snapshot_displaces_none_of_ours(site: Site) -> None:
+    site.lists(100, "nanny-0", "nanny-1", "nanny-2", "nanny-strange")
+    assert going(order(site, keep=3)) == {}
+
+
+@pytest.mark.safeguard
+def test_the_age_of_a_snapshot_without_a_time_counts_from_its_report(site: Site) -> None:
+    site.patch(102, told=site.report(name="nanny-timeless", made_at=""))
+    site.wait(hours=72)
+    assert going(order(site, guest_id="guest-102")) == {}
+    site.wait(seconds=1)
+    assert going(order(site, guest_id="guest-102")) == {"lxc:102": ["nanny-timeless"]}
+
+
+@pytest.mark.safeguard
+def test_a_removal_on_too_many_guests_is_refused(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(prune, "MAX_ORDERS", 1)
+    assert order(site, dry=True, keep=1).orders
+    with pytest.raises(ValidationFailed, match="narrow it"):
+        order(site, keep=0)
+
+
+@pytest.mark.safeguard
+def test_no_removal_is_ordered_for_a_guest_that_is_gone(site: Site) -> None:
+    site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-101"], gone_at=site.now))
+    assert list(going(order(site, keep=0))) == ["lxc:100"]

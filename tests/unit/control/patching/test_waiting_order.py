@@ -66,3 +66,22 @@ def test_a_waiting_patch_leaves_a_new_suspect(site: PackagedFleet, included: lis
     site.run(200)
     assert site.guests["shop"].rollbacks
     assert excluded_at_start(site, key) == excluded
+
+
+def test_a_waiting_patch_that_names_a_new_suspect_does_not_begin(site: PackagedFleet) -> None:
+    site.schedule()
+    site.check()
+    order_for_wiki(site, only=["libssl"])
+    site.silent.add("pve2")
+    site.start(**careful.terms({"select": {"names": ["shop"]}}))
+    site.run(200)
+    site.silent.clear()
+    site.run(1)
+    assert site.begun() == ["shop"]
+
+
+def test_a_waiting_patch_does_not_begin_on_a_node_that_its_guest_has_left(site: PackagedFleet) -> None:
+    order_for_wiki(site)
+    site.report("wiki", node="pve1", reported_by="pve1")
+    site.run(200)
+    assert [job.order.agent_id for job in site.jobs] == ["pve1"]

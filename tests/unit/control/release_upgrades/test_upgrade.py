@@ -68,6 +68,7 @@ def test_a_policy_that_allows_patches_does_not_allow_it(fleet: TestClient, monke
     assert row(fleet)["obstacle"].endswith("run 'nanny-agent allow release-upgrades' on the node.")
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("policy", "for_hooks"),
     [
@@ -149,6 +150,7 @@ def test_a_refused_upgrade_updates_the_table_and_shows_its_blockers(fleet: TestC
     assert "pg_upgradecluster" not in page
 
 
+@pytest.mark.safeguard
 def test_its_snapshot_outlasts_the_limits_of_patches_but_not_an_explicit_removal(
     fleet: TestClient, now: datetime
 ) -> None:

@@ -12,6 +12,7 @@ from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.rollouts.site import CANARY, GUESTS
 from tests.unit.control.schedules.site import ScheduledFleet
+from tests.unit.control.sqlite_store import NOW
 
 
 @pytest.mark.safeguard
@@ -115,3 +116,60 @@ def test_no_waiting_order_begins_that_its_shortened_window_cannot_hold(
     night.run(1)
     night.change_window(duration_seconds=600 + seconds)
     assert may_begin(night) is begins
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("mode", "begins"), [("apply", False), ("dry-run", True)])
+def test_no_waiting_patch_begins_once_its_partner_is_down(sim: SimulatedFleet, mode: str, begins: bool) -> None:
+    sim.report("mail", tags="service-web")
+    with_waiting_order(sim, policy={"mode": mode})
+    sim.report("web2", status="stopped")
+    assert may_begin(sim) is begins
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    "change", [{"node": "pve3", "reported_by": "pve3"}, {"node": "far", "reported_by": "far"}, {"gone_at": NOW}]
+)
+def test_no_waiting_reboot_begins_on_a_node_that_its_guest_has_left(sim: SimulatedFleet, change: dict) -> None:
+    sim.start(select={"names": ["mail"]}, reboot="always")
+    sim.run(1)
+    sim.later(59, lambda _: sim.silent.add("pve2"))
+    sim.run(60)
+    sim.report("mail", **change)
+    assert not may_begin(sim)
+
+
+@pytest.mark.safeguard
+def test_a_dry_run_waits_for_no_partner(sim: SimulatedFleet) -> None:
+    sim.report("web2", status="stopped")
+    sim.start(select={"names": ["web1"]}, policy={"mode": "dry-run"})
+    sim.run(1)
+    assert sim.begun("dry-run") == ["web1"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("change", "terms", "state"),
+    [
+        ({"tags": "no-patch"}, {}, "skipped"),
+        ({"ostype": "nixos"}, {}, "skipped"),
+        ({"status": "stopped"}, {}, "skipped"),
+        ({"status": "stopped"}, {"start_stopped": True}, "succeeded"),
+    ],
+)
+def test_a_target_is_judged_as_it_is_at_its_turn(sim: SimulatedFleet, change: dict, terms: dict, state: str) -> None:
+    key = sim.start(select={"names": ["db", "mail"]}, rings=[{"concurrency": 1}], policy={"mode": "apply"} | terms)
+    sim.run(1)
+    sim.report("mail", **change)
+    sim.run(900)
+    assert sim.targets(key)["mail"].state == state
+
+
+@pytest.mark.safeguard
+def test_a_guest_that_is_excluded_during_its_patch_still_gets_the_reboot_of_that_patch(sim: SimulatedFleet) -> None:
+    sim.start(select={"names": ["db"]}, reboot="always")
+    sim.run(1)
+    sim.report("db", tags="no-patch")
+    sim.run(200)
+    assert sim.begun("reboot") == ["db"]

@@ -242,3 +242,42 @@ def test_the_morning_report_names_what_was_untested_or_not_restarted() -> None:
         "Left, since no canary had that version: a, b.",
         "Left until the minimum age is reached: c.",
     ]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("terms", "wiki"), [({"versions": "newest"}, "13"), ({"if_untested": "skip"}, "13"), ({}, "11")]
+)
+def test_a_target_waits_for_no_other_whose_versions_it_would_not_get(site: Site, terms: dict, wiki: str) -> None:
+    site.release |= {"mail": "13", "wiki": wiki}
+    site.check()
+    site.sim.start(**TESTED | terms, select={"names": ["test", "mail", "wiki"]})
+    site.sim.run(61)
+    assert site.sim.begun() == ["test", "mail", "wiki"]
+
+
+@pytest.mark.safeguard
+def test_a_minimum_age_holds_for_a_guest_that_was_never_checked(site: Site) -> None:
+    site.sim.start(select={"names": ["db"]}, min_age_hours=1)
+    site.sim.run(200)
+    assert [job.kind for job in site.sim.jobs] == ["dry-run", "apply"]
+    assert site.has["db"]["tls"] == "1"
+
+
+@pytest.mark.safeguard
+def test_a_guest_that_lists_no_packages_is_checked_only_once(sim: SimulatedFleet) -> None:
+    sim.start(select={"names": ["db"]}, min_age_hours=1)
+    sim.run(200)
+    assert [job.kind for job in sim.jobs] == ["dry-run", "apply"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("if_gone", "sent"), [("install", "skip"), ("halt", "halt")])
+def test_a_minimum_age_loosens_no_rule_and_allows_no_young_successor(site: Site, if_gone: str, sent: str) -> None:
+    site.has["db"]["sql"] = "1"
+    site.check()
+    site.sim.run(3600)
+    site.sim.start(**TESTED, select={"names": ["test", "db"]}, min_age_hours=1, if_untested="skip", if_gone=if_gone)
+    site.sim.run(300)
+    assert site.has["db"] == {"tls": "2", "web": "1", "sql": "1"}
+    assert site.limit("db")["if_gone"] == sent
