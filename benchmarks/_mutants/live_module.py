@@ -25,12 +25,13 @@ class Watcher:
         return value
 
     def check(self, site: str, call: Callable[[], object]) -> None:
-        """Call a check, and note if it raises an exception."""
+        """Call a check, and note whether it raises an exception."""
         try:
             call()
         except Exception:
             self.seen.add((site, True))
             raise
+        self.seen.add((site, False))
 
 
 class LiveModule:

@@ -16,15 +16,19 @@ def tests(tree: Path) -> list[str]:
 def functions(tree: Path) -> dict[str, set[str]]:
     """Return the functions to mutate by their file, as far as a commit has them."""
     found: dict[str, set[str]] = {}
-    for path, names in (*_TABLE["functions"].items(), *_TABLE["earlier"].items()):
+    for path, names in _TABLE["functions"].items():
         defined = _defined(tree, path)
         if chosen := defined if names == "*" else defined & set(names.split()):
-            found.setdefault(path, set()).update(chosen)
+            found[path] = chosen
     return found
 
 
-def missing(tree: Path) -> Iterator[str]:
-    """Yield the entries that name no test or function of a tree."""
+def missing(tree: Path) -> list[str]:
+    """Return the entries that name no test or function of a tree, except those of an earlier release."""
+    return [entry for entry in _absent(tree) if entry not in _TABLE["earlier"]]
+
+
+def _absent(tree: Path) -> Iterator[str]:
     yield from (path for path in _TABLE["tests"] if not (tree / "tests/unit" / path).exists())
     for path, names in _TABLE["functions"].items():
         if defined := _defined(tree, path):

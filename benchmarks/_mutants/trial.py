@@ -19,7 +19,7 @@ from typing import NoReturn
 import pytest
 
 from benchmarks._mutants import live_module
-from benchmarks._mutants.mutant import Mutant
+from benchmarks._mutants.mutant import Kind, Mutant
 
 #: CPU seconds of tests, as first measured, after which a mutant counts as not caught.
 EFFORT = 3.0
@@ -76,10 +76,15 @@ class Trial:
         for module in self.modules.values():
             module.restore()
 
+    def _reaching(self, mutant: Mutant, truths: set[bool]) -> list[pytest.Item]:
+        wanted = {(mutant.site, truth) for truth in truths}
+        return [item for item, sites in self.reached.items() if wanted & sites.get(mutant.path, set())]
+
     def _candidates(self, mutant: Mutant) -> list[pytest.Item]:
         """Return the tests that can notice a mutant. Cheap ones come first, and those with a new path or subject."""
-        wanted = {(mutant.site, truth) for truth in (True, False) if truth != mutant.fixed}
-        items = [item for item, sites in self.reached.items() if wanted & sites.get(mutant.path, set())]
+        items = self._reaching(mutant, {True, False} - {mutant.fixed})
+        if not items and mutant.kind == Kind.CHECK:  # a call that never raises may still wait, or change something
+            items = self._reaching(mutant, {False})
         alike: Counter[object] = Counter()
         rank = {}
         for item in sorted(items, key=self.seconds.get):
