@@ -51,7 +51,6 @@ SHARDS = (
         files=(
             *_tests("machines", "systemd_machine", "disk_image"),
             *_tests("integration", "lab_container", "lab_leftover"),
-            *_tests("integration/conformance", "transcript"),
             *_tests("e2e", "nothing_left"),
         ),
         processes=4,
@@ -131,12 +130,10 @@ SHARDS = (
     Shard(
         "assistant",
         files=(
-            "tests/integration/control/chat/",
-            *_tests("integration/control", "corpus_api", "generation_api", "reference_api", "run_restart"),
-            *_tests("integration/control", "investigation_turns", "supply_api", "synthetic_api"),
             *(f"tests/unit/control/{name}/" for name in ("assistant", "chat", "documents", "investigations", "llm")),
             "tests/unit/diagnosis/",
         ),
+        processes=2,
     ),
     Shard(
         "api",
