@@ -196,3 +196,15 @@ def test_replaced_images_stay_as_long_as_their_snapshot(bench: Bench, name: str,
     target.one = lambda argv: commands.append(argv) or ended(0)
     prune(bench, Doomed(name=name, operation_id="patch-1", images=[image]), inside=lambda: target)
     assert any(image in argv for argv in commands) is are_removed
+
+
+def test_no_further_snapshot_is_removed_while_the_last_task_may_still_run(bench: Bench) -> None:
+    bench.node.takes["vzdelsnapshot"] = 10**6
+    _, _, told = bench.run("nanny-1", "nanny-2")
+    assert "'pct unlock 101'" in told["nanny-2"]
+    assert "nanny-2" in bench.node.snapshots
+
+
+def test_the_next_process_does_not_repeat_a_removal(bench: Bench) -> None:
+    first = bench.run("nanny-1")
+    assert bench.run("nanny-1") == first

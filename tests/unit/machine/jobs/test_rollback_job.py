@@ -145,3 +145,26 @@ def test_a_rollback_that_may_have_been_sent_is_not_sent_again(
     Journal(bench.jobs / "r", now).note(guest_ran=True, rolled_back=rolled_back)
     assert bench.run()[0] == outcome
     assert bench.changes == ["start"]
+
+
+def test_a_rollback_that_somebody_else_is_making_only_blocks(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, lock="rollback", takes={"vzrollback": 600})
+    bench.node.post("nodes/pve1/lxc/101/snapshot/nanny-2/rollback")
+    assert bench.run()[0] == "blocked"
+
+
+def test_a_guest_is_not_started_under_a_rollback_that_may_still_run(tmp_path: Path) -> None:
+    bench = Bench(tmp_path, running=False, lock="rollback")
+    Journal(bench.jobs / "r", now).note(guest_ran=True)
+    assert "its end is unknown" in bench.run()[1]
+    assert bench.changes == []
+
+
+@pytest.mark.parametrize("by_ha", [True, False])
+def test_a_guest_that_is_down_but_meant_to_run_is_started(tmp_path: Path, by_ha: bool) -> None:
+    bench = Bench(tmp_path, running=False, ha="started" if by_ha else "")
+    if not by_ha:
+        start = pending_start.PendingStart(vmid=101, kind="lxc", order_id="reboot-1", since=0)
+        pending_start.add(pending_start.folder_of(bench.jobs), start)
+    assert bench.run()[0] == "ok"
+    assert bench.node.running

@@ -398,3 +398,26 @@ def test_a_guest_on_zfs_is_not_stopped_for_a_rollback_past_a_newer_snapshot(node
     assert result.outcome == "refused"
     assert "mine came after" in result.reason
     assert node.rollbacks == 0
+
+
+@pytest.mark.parametrize(
+    ("vmid", "seconds", "parent", "outcome"),
+    [(ON_THIN, 60, THIN, "ok"), (ON_ZFS, -60, "", "ok"), (ON_ZFS, 0, HELD, "refused")],
+    ids=["newer on LVM", "older on ZFS", "of the same second on ZFS"],
+)
+def test_another_snapshot_is_in_the_way_only_if_it_is_newer_and_on_zfs(
+    node: Node, vmid: int, seconds: int, parent: str, outcome: str
+) -> None:
+    snapshots = node.guests[vmid].snapshots
+    ours = snapshots[SNAPSHOTS[vmid]]
+    node.guests[vmid].snapshots = {
+        "mine": ours | {"snaptime": ours["snaptime"] + seconds, "parent": parent}
+    } | snapshots
+    assert node.order_rollback(vmid).outcome == outcome
+
+
+def test_the_lock_of_our_own_failed_removal_prevents_no_rollback(node: Node) -> None:
+    node.pve.snapshot(ON_THIN, "nanny-other")
+    node.guests[ON_THIN].snapshots["nanny-other"]["snapstate"] = "delete"
+    node.pve.state.update(ON_THIN, lock="snapshot-delete")
+    assert node.order_rollback(ON_THIN).outcome == "ok"

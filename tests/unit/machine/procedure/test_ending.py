@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -17,11 +18,14 @@ from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.patch_scripts.assembled import assembled
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import INSTALLATION, Suspect
+from nanny_ops.protocol.patch_report import INSTALLATION, ProbeResult, Protection, Suspect, Watch
 from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import LIST, Play, ended, hook
 from tests.unit.machine.procedure.test_workflow import SNAPSHOT, go, outcomes
+
+pytestmark = pytest.mark.safeguard
 
 FAILED = {"kind": "failed", "name": "app", "line": "no such disk", "decisive": True}
 HALF = {"kind": "interrupted", "what": "app (half-configured)", "repaired": False}
@@ -213,3 +217,76 @@ def test_a_health_check_is_named_by_its_probes_and_not_by_its_dry_run(tmp_path: 
     assert go(Play(tmp_path / "well", plan, dry_run=True, script=offline))[1].end == StepEnd.DONE
     moving = Play(tmp_path / "moving", plan, GuestNode(lock="migrate", disk={"app": "0"}), dry_run=True)
     assert go(moving)[1].end == StepEnd.OUT_OF_SIGHT
+
+
+@pytest.mark.parametrize(
+    ("services", "probe_passes", "end"),
+    [
+        ("broken", True, StepEnd.UNHEALTHY),
+        ("degraded", True, StepEnd.FAILED),
+        ("unknown", True, StepEnd.FAILED),
+        ("healthy", False, None),
+        ("healthy", True, StepEnd.DONE),
+    ],
+)
+def test_only_broken_services_give_a_later_check_the_end_that_rolls_back(
+    tmp_path: Path, services: str, probe_passes: bool, end: StepEnd | None
+) -> None:
+    context = Play(tmp_path, dry_run=True).context()
+    context.remember(watch_after=Watch(result=services))
+    context.probes.append(ProbeResult(name="tcp 80", stage="after", healthy=probe_passes))
+    assert ending.of_health_check(context) is end
+
+
+def test_a_guest_that_fails_after_a_script_without_changes_is_not_rolled_back(tmp_path: Path) -> None:
+    play = Play(tmp_path, SNAPSHOT)
+    play.script = lambda: play.node.disk.update(app="down") or says(Outcome.NOTHING_TO_DO)()
+    assert go(play)[1].end == StepEnd.NOTHING_TO_DO
+
+
+@pytest.mark.parametrize(("rollback", "outcome"), [("auto", Outcome.ROLLED_BACK), ("never", Outcome.SCRIPT_FAILED)])
+def test_a_repaired_installation_does_not_excuse_a_broken_service(
+    tmp_path: Path, rollback: str, outcome: Outcome
+) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, rollback=rollback))
+    play.script = lambda: play.node.disk.update(app="down") or says(Outcome.SCRIPT_FAILED, FAILED, PUT_BACK)()
+    assert go(play)[0].outcome is outcome
+
+
+def test_a_cancelled_check_rolls_nothing_back_and_stays_cancelled(tmp_path: Path) -> None:
+    def script() -> RunResult:
+        (play.job_dir / "cancel").touch()
+        play.node.ha = "migrate"
+        return says(Outcome.SCRIPT_FAILED, FAILED, HALF)()
+
+    play = Play(tmp_path, replace(SNAPSHOT, bake_seconds=60), script=script)
+    result, report = go(play)
+    assert result.outcome is Outcome.CANCELLED
+    assert not report.rolled_back
+    assert not play.context().journal.facts.out_of_sight
+
+
+def test_a_serving_guest_is_rolled_back_for_dpkg_only_if_its_script_has_failed(tmp_path: Path) -> None:
+    assert go(Play(tmp_path, SNAPSHOT, script=says(Outcome.TIMED_OUT, FAILED, HALF)))[1].end == StepEnd.FAILED
+
+
+def test_a_guest_that_ran_only_for_its_patch_loses_nothing_by_a_late_rollback(tmp_path: Path) -> None:
+    plan = replace(SNAPSHOT, start_stopped=True, bake_seconds=ending.LITTLE_DISCARDED + 1)
+    play = Play(tmp_path, plan, GuestNode(running=False), script=says(Outcome.SCRIPT_FAILED, FAILED, HALF))
+    assert go(play)[1].end == StepEnd.ROLLED_BACK
+
+
+@pytest.mark.parametrize(("age", "is_cheap"), [(ending.LITTLE_DISCARDED, True), (-3600, False), (None, False)])
+def test_a_rollback_of_unknown_cost_is_not_cheap(tmp_path: Path, age: int | None, is_cheap: bool) -> None:
+    context = Play(tmp_path, SNAPSHOT).context()
+    made_at = "" if age is None else stamp(context.now() - timedelta(seconds=age))
+    context.remember(protection=Protection(kind="snapshot", name="nanny-1", made_at=made_at))
+    end = ending.of_stop(context, says(Outcome.SCRIPT_FAILED, FAILED, HALF)())
+    assert end is (StepEnd.INSTALLATION_STOPPED if is_cheap else StepEnd.INSTALLATION_STOPPED_LATE)
+
+
+@pytest.mark.parametrize(("running", "end"), [(True, StepEnd.DONE), (False, StepEnd.OUT_OF_SIGHT)])
+def test_a_move_voids_only_a_watch_that_has_not_passed(tmp_path: Path, running: bool, end: StepEnd) -> None:
+    play = Play(tmp_path, replace(SNAPSHOT, probes=[Probe(kind="services")]))
+    after_the_script(play, running=running, ha="migrate")
+    assert go(play)[1].end == end

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.errors import GuestLocked, ProxmoxUnreachable
+from nanny_ops.errors import GuestLocked, ProxmoxGone, ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.procedure import probe, protection, rollback
@@ -13,6 +13,7 @@ from nanny_ops.machine.procedure.applications.update import RECREATE
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.guest_node import GuestNode
@@ -216,4 +217,50 @@ def test_a_guest_is_not_stopped_for_a_rollback_that_would_fail(tmp_path: Path, s
     vars(play.node).update(state)
     play.node.snapshots[context.journal.facts.snapshot] |= snapshot
     failure_of(context)
+    assert changes(play) == []
+
+
+@pytest.mark.parametrize("volume", ["store:snippets/hook.sh", "store:snippets/unlisted/hook.sh"])
+def test_a_file_that_is_there_or_cannot_be_listed_prevents_no_rollback(tmp_path: Path, volume: str) -> None:
+    play = Play(tmp_path, PLAN, GuestNode(conf={"hookscript": volume}, backups=[{"volid": "store:snippets/hook.sh"}]))
+    rollback.roll_back(replace(prepared(play), root=play.node))
+    assert play.node.disk == {"app": "1"}
+
+
+def test_no_rollback_is_left_to_the_rollout_for_a_guest_that_was_destroyed(tmp_path: Path) -> None:
+    play = Play(tmp_path, PLAN)
+    context = prepared(play)
+    play.node.where = ""
+    failure_of(context, StepEnd.ROLLBACK_FAILED)
+
+
+@pytest.mark.parametrize(
+    ("moment", "end"), [("/rollback", StepEnd.BROKEN_AND_MOVED), (":vzrollback:", StepEnd.ROLLBACK_FAILED)]
+)
+def test_a_rollback_is_left_to_the_rollout_only_if_no_task_was_sent(tmp_path: Path, moment: str, end: StepEnd) -> None:
+    def move(_method: str, path: str) -> None:
+        if moment in path:
+            play.node.where = "pve2"
+            raise ProxmoxGone("It has left.")
+
+    play = Play(tmp_path, PLAN, GuestNode(before=move))
+    context = prepared(play)
+    failure_of(context, end)
+
+
+@pytest.mark.parametrize(
+    "row",
+    [
+        {"type": "master", "node": "pve1", "status": "pve1 (old timestamp - dead?, Mon Jan  5 02:00:00 2026)"},
+        {"type": "fencing", "armed-state": "disarmed"},
+    ],
+    ids=["dead master", "disarmed"],
+)
+def test_no_guest_is_stopped_that_ha_would_not_start_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, row: dict[str, str]
+) -> None:
+    play = Play(tmp_path, PLAN, GuestNode(ha="started"))
+    others = [other for other in play.node.get("cluster/ha/status/current") if other["type"] != row["type"]]
+    monkeypatch.setattr(play.node, "_managers", lambda: [*others, row])
+    assert "HA is" in failure_of(prepared(play))
     assert changes(play) == []

@@ -6,7 +6,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxUnreachable, SnapshotImpossible
+from nanny_ops.errors import (
+    GuestLocked,
+    NoQuorum,
+    ProxmoxError,
+    ProxmoxForbidden,
+    ProxmoxUnreachable,
+    SnapshotImpossible,
+)
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import disk_space, protection_check
 from nanny_ops.machine.proxmox import snapshot, thin_pool
@@ -249,3 +256,32 @@ def test_a_pool_that_lvm_does_not_list_stops_only_a_patch_that_needs_a_way_back(
     tmp_path: Path, plan: Plan, end: str
 ) -> None:
     assert end_of(Play(tmp_path, plan, ThinNode(pool=ROOMY | {"lv": "other"}))) == end
+
+
+@pytest.mark.parametrize(
+    ("error", "state", "end"),
+    [
+        (ProxmoxError("lvcreate failed"), {}, ""),
+        (GuestLocked("locked"), {}, StepEnd.LOCKED),
+        (NoQuorum("no quorum"), {}, StepEnd.NODE_NOT_READY),
+        (ProxmoxUnreachable("no answer"), {}, StepEnd.NODE_NOT_READY),
+        (ProxmoxError("no space"), {"avail": MIB}, StepEnd.NO_WAY_BACK),
+        (ProxmoxError("lvcreate failed"), {"lock": "snapshot"}, StepEnd.FAILED_UNCHANGED),
+    ],
+)
+def test_a_patch_goes_on_without_its_snapshot_only_for_a_lasting_harmless_cause(
+    tmp_path: Path, error: ProxmoxError, state: dict[str, Any], end: str
+) -> None:
+    def fail_snapshot(method: str, _path: str) -> None:
+        if method == "POST":
+            vars(play.node).update(state)
+            raise error
+
+    play = Play(tmp_path, PREFER, GuestNode(before=fail_snapshot))
+    assert end_of(play) == end
+    assert sum(play.time.slept) < snapshot.SECONDS
+
+
+def test_a_patch_waits_for_the_storage_of_its_backup(tmp_path: Path) -> None:
+    node = ThinNode(conf=GuestNode().conf, kind="nfs", pool=ROOMY, active=0)
+    assert end_of(Play(tmp_path, Plan(protect="require-backup", backup_storage="thin"), node)) == StepEnd.NODE_NOT_READY

@@ -1,11 +1,15 @@
 """Snapshots: asked about first, followed to the end, waited for until the guest is free, and only ours are touched."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from nanny_ops import errors
 from nanny_ops.machine.proxmox import snapshot
 from nanny_ops.machine.proxmox.power import Guest
 from tests.unit.machine.proxmox.recorded import Recorded, Time, changes, refused
+
+pytestmark = pytest.mark.safeguard
 
 SNAP = Guest("pve1", "lxc", 106)
 ROWS = [
@@ -110,3 +114,22 @@ def test_a_missing_privilege_is_named() -> None:
     )
     with pytest.raises(errors.ProxmoxForbidden, match=r"lacks VM\.Snapshot on /vms/106"):
         snapshot.create(made, SNAP, "pre", pace=Time().pace)
+
+
+@pytest.mark.parametrize(
+    ("lock", "state", "tasks", "is_cleared"),
+    [
+        ("snapshot", "prepare", [], True),
+        ("backup", "prepare", [], False),
+        ("snapshot", "", [], False),
+        ("snapshot", "prepare", [{"id": "106", "type": "vzsnapshot"}], False),
+    ],
+)
+def test_a_lock_is_cleared_only_if_an_ended_task_of_ours_has_left_it(
+    lock: str, state: str, tasks: list, is_cleared: bool
+) -> None:
+    made = api().say(f"{SNAP.path}/status/current", {"lock": lock})
+    made.say(f"{SNAP.path}/snapshot", [ROWS[1] | {"snapstate": state}])
+    root = Mock(get=Mock(return_value=tasks))
+    assert snapshot.clear_own_lock(made, SNAP, root) is is_cleared
+    assert root.unlock.called is is_cleared

@@ -251,6 +251,8 @@ def test_an_empty_guest_is_destroyed_only_if_our_task_has_emptied_it(
 def test_a_guest_that_has_taken_the_id_of_the_original_is_not_changed(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     node.die_at(lambda _at, name: name == "task vzclone")
+    node.reboot("pve1")
+    node.die_in(node.run_remover, len(node.moments))  # it has noted that the original must be started
     node.state.destroy(VMID)
     other = draft(VMID, "lxc", "pve1", "other", storage="thin")
     node.state.create(other)
@@ -258,3 +260,43 @@ def test_a_guest_that_has_taken_the_id_of_the_original_is_not_changed(tmp_path: 
     node.run_remover()
     assert other.conf == conf
     assert node.running() == {}
+
+
+@pytest.mark.safeguard
+def test_a_clone_is_removed_although_its_original_is_gone(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.die_at(lambda _at, name: name == "step clone-boot")
+    node.stop(VMID)
+    node.state.destroy(VMID)
+    node.run_remover()
+    assert node.others() == []
+
+
+@pytest.mark.safeguard
+def test_a_renamed_original_loses_our_snapshot_and_no_other(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.snapshot(VMID, "mine")
+    node.die_at(lambda _at, name: name == "step clone-boot")
+    node.state.update(VMID, hostname="renamed")
+    node.run_remover()
+    assert list(node.original.snapshots) == ["mine"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("of_clone", [True, False])
+def test_a_locked_clone_is_not_destroyed_while_a_task_runs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, of_clone: bool
+) -> None:
+    node = RehearsalNode(tmp_path)
+    node.die_at(lambda _at, name: name == "step clone-boot")
+    (clone,) = node.others()
+    node.state.update(clone.vmid, lock="create")
+    get = node.root.get
+
+    def with_task(path: str, **parameters: object) -> object:
+        is_busy = path.endswith("/tasks") and parameters.get("vmid") == (clone.vmid if of_clone else VMID)
+        return [{"type": "vzclone"}] if is_busy else get(path, **parameters)
+
+    monkeypatch.setattr(node.root, "get", with_task)
+    assert "is still running" in node.supervise().reason
+    assert node.others() == [clone]
