@@ -142,6 +142,8 @@ class RolloutRequest(RolloutTerms):
     #: Whether it only carries the patch of targets that somebody has named. Texts then speak of no rollout, and only a
     #: failure is mailed.
     by_hand: bool = False
+    #: With ``by_hand``: what an earlier patch has broken on its targets needs no repair, so schedules patch them again.
+    accept_loss: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -204,7 +206,7 @@ class PlannedTarget:
     canary: str = ""
     #: Pending updates that are left, since their versions are suspected of having broken a target.
     held_back: list[PlannedPackage] = field(default_factory=list)
-    #: Suspects among its updates that no schedule holds, and that this rollout installs; an image has its digest.
+    #: Suspects that it would install unasked; empty since 0.6.0, in which every patch leaves them.
     suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""

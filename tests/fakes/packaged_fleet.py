@@ -8,8 +8,10 @@ from typing import Any
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import prune, result
+from nanny_ops.control.patching.failure import failure_history, held_suspects
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
@@ -19,7 +21,8 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.patch import PackageChange, ResultMetadata
+from nanny_ops.protocol.order import OrderResult
+from nanny_ops.protocol.patch import PackageChange, PatchRequest, ResultMetadata
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
@@ -37,11 +40,13 @@ from nanny_ops.protocol.patch_report import (
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.report import WorkReport, as_text
+from nanny_ops.protocol.rollback import RollbackRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job
 from tests.unit.control.schedules.site import DAY, ScheduledFleet, window_request
 
 SERVICE = "app.service"
+FAILED = ServiceChange(kind="service", name=SERVICE, how="failed", lost=True, text=f"{SERVICE} has failed")
 
 
 @dataclass
@@ -61,6 +66,9 @@ class Guest:
     #: Without snapshots it gets a backup, and stays broken.
     has_snapshots: bool = True
     is_healthy: bool = True
+    #: What a bad version costs it, and whether its node still has the state from before that patch.
+    loses: ServiceChange = FAILED
+    has_baseline: bool = True
     has_dead_repository: bool = False
     #: Versions whose script fails, and whether it is the one after the unpacking; then it is half installed.
     stops_at: dict[tuple[str, int], bool] = field(default_factory=dict)
@@ -109,6 +117,31 @@ class PackagedFleet(ScheduledFleet):
         self.start(policy={"mode": "dry-run"}, rings=[{"max_failure_percent": 100}])
         self.run(1800)
 
+    def order(self, name: str) -> None:
+        """Patch a guest by a single order."""
+        machine = self.machines[name]
+        self.call(
+            order_service.place, "patch", PatchRequest(agent_id=machine.node, vmid=machine.vmid, mode="apply"), ""
+        )
+        self.run(600)
+
+    def roll_back(self, name: str) -> None:
+        """Order the rollback of a guest to its only snapshot, in which each package has its first version."""
+        machine, guest = self.machines[name], self.guests[name]
+        (snapshot,) = guest.kept
+        request = RollbackRequest(agent_id=machine.node, vmid=machine.vmid, snapshot=snapshot)
+        self.call(order_service.place, "rollback", request, "")
+        self.run(600)
+        guest.has, guest.is_healthy = dict.fromkeys(guest.has, 1), True
+
+    def history(self, name: str) -> failure_history.FailureHistory:
+        target = f"lxc:{self.machines[name].vmid}"
+        return failure_history.of(self.database.read_now(lambda tx: patch_status_store.find(tx, "c", target)))
+
+    def suspects(self) -> dict[str, held_suspects.HeldSuspect]:
+        """Return those in the list of holds, by package."""
+        return {one.package: one for one in self.database.read_now(lambda tx: held_suspects.of_teams(tx, [TEAM]))}
+
     def night(self) -> str:
         """Play a check, a night and the week after it; return the morning report."""
         began = self.now
@@ -142,6 +175,8 @@ class PackagedFleet(ScheduledFleet):
         agent = HostAgent(job.order.agent_id, TEAM, job.order.agent_id)
         if agent.id in self.silent or job.kind == "reboot":
             super().finish(tx, job)
+        elif job.order.kind == "rollback":
+            order_service.end(tx, agent, job.order.id, OrderResult(outcome="ok", claim="c"), self.now)
         elif job.kind == "prune":
             names = [item["name"] for item in job.order.request["snapshots"]]
             self.guests[job.machine.name].kept -= {
@@ -172,7 +207,7 @@ class PackagedFleet(ScheduledFleet):
         outcome = "partial" if guest.has_dead_repository else "ok" if new else "nothing_to_do"
         found = PatchReport(system=System(id="debian", version="13"), left=left, reboot_required=False)
         if spec.dry_run_probes:
-            found = replace(found, probes=[ProbeResult(name=SERVICE, stage="before", healthy=guest.is_healthy)])
+            found = _checked(guest, spec, found)
         if guest.half_configured in new and spec.mode == "apply":
             guest.half_configured = ""
         found = replace(found, interrupted=_interrupted(guest))
@@ -215,8 +250,10 @@ class PackagedFleet(ScheduledFleet):
             reboot_required="libc6" in new and not bad,
         )
         if bad:
-            lost = ServiceChange(kind="service", name=SERVICE, how="failed", lost=True, text=f"{SERVICE} has failed")
-            found = replace(found, service_changes=[lost], suspects=_suspects(guest, new, bad[0][0]))
+            watch = Watch(result="broken", reason=f"{guest.loses.text}.")
+            found = replace(
+                found, watch=watch, service_changes=[guest.loses], suspects=_suspects(guest, new, bad[0][0])
+            )
         if bad and guest.has_snapshots:
             guest.rollbacks.append(new)
             watch = Watch(result="broken", reason=f"{SERVICE} has failed.", lost=found.losses())
@@ -225,6 +262,18 @@ class PackagedFleet(ScheduledFleet):
         guest.has |= new
         guest.is_healthy &= not bad
         return "unhealthy" if bad else outcome, found
+
+
+def _checked(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:
+    """Return the report of a health check, which compares a guest with its state before a patch if it is told to."""
+    if not spec.verifies:
+        return replace(found, probes=[ProbeResult(name=SERVICE, stage="before", healthy=guest.is_healthy)])
+    if not guest.has_baseline:
+        return replace(found, watch=Watch(result="unknown"), probes=[ProbeResult(name="services")])
+    found = replace(found, probes=[ProbeResult(name="services", healthy=guest.is_healthy)])
+    if guest.is_healthy:
+        return replace(found, watch=Watch(result="healthy"), service_changes=[])
+    return replace(found, watch=Watch(result="broken"), service_changes=[guest.loses])
 
 
 def _suspects(guest: Guest, new: dict[str, int], guilty: str) -> list[Suspect]:

@@ -12,7 +12,7 @@ from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure import held_versions, next_steps
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -171,6 +171,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     kind, detail = record["kind"], record["detail"]
     if kind == "security.waiting":
         return _security(tx, team_id, detail, zone)
+    if kind == "updates.undone":
+        return _undone(record)
     if detail.get("by_hand"):
         return _by_hand(tx, record, zone)
     if kind == "cve.exposed":
@@ -286,6 +288,21 @@ def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | No
     return Text(
         f"Security updates are pending on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates"
     )
+
+
+def _undone(record: Record) -> Text:
+    detail, name = record["detail"], record["name"]
+    updates = counted(detail["count"], "update")
+    packages = with_rest(detail["packages"], detail["count"])
+    lines = [f"A rollback, a restore or a downgrade has undone what a patch had installed: {packages}."]
+    if not detail["held"]:
+        lines.append("No check had seen that, so a patch has installed them again. If they do harm, roll back again.")
+        return Text(f"{name}: {updates} installed again after your rollback", lines, "/console/orders")
+    lines.append(f"These versions are now held back on {name}. It gets newer versions, and all other updates.")
+    if detail["fixes"]:
+        lines.append(f"Security fixes among them: {with_rest(detail['security'], detail['fixes'])}.")
+    lines.append(held_versions.how_to_install(record["object"].partition("/")[2] or name))
+    return Text(f"{name}: {updates} held back after your rollback", lines, "/console/holds")
 
 
 def _exposed(detail: Mapping[str, Any]) -> Text:

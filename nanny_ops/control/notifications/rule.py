@@ -35,6 +35,7 @@ WARNINGS = (
     ".overrun",
     ".approval_requested",
     "security.waiting",
+    "updates.undone",
     "control_plane.moved",
     "guest.notice",
     "snapshot.found",

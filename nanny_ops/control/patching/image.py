@@ -119,6 +119,17 @@ def was_own_fault(report: PatchReport) -> bool:
     return not report.suspects and any(item.why == "damaged" for item in report.images)
 
 
+def offered(tx: Tx, status: Upkeep | None) -> set[tuple[str, str]]:
+    """Return the newer digests that are known for the images of a guest, as versions."""
+    guest = Guest.of(tx, status)
+    return {
+        (as_package(item.image), digest)
+        for _, service, item in guest.services()
+        if item.state == "pending"
+        for digest in guest.repository(service).aliases(item.newest)
+    }
+
+
 def pending(tx: Tx, status: Upkeep | None) -> set[str]:
     """Return the images of a guest that may have updates, by their names among packages."""
     return {as_package(item.image) for _, _, item in Guest.of(tx, status).services() if item.may_have_update}

@@ -126,7 +126,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
         spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
         if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
-            spec = withholding.apply(tx, agent.team_id, key, spec)
+            spec = withholding.apply(tx, agent.team_id, key, spec, now)
             withholding.refuse_named(request, spec)
         stored = options.spec_to_stored(snapshot_retention.with_limits(tx, spec, agent, target.vmid))
         if not supports(agent, ARGUMENT_LIST):
@@ -220,7 +220,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
             return order, refusal
         if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
-            order = withholding.refresh(tx, order)
+            order = withholding.refresh(tx, order, now)
             if refusal := withholding.refusal(order.request_as(PatchSpec)):
                 return order, refusal
         return hold.begin(tx, order, now, amends=amends)

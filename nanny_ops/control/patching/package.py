@@ -102,6 +102,14 @@ def remember(
         _compare_with_inventory(tx, order, unmentioned, inventory, now)
 
 
+def remember_undone(tx: Tx, rollback: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
+    """Store the changes that an ordered rollback has undone as pending again, unless a newer version is pending."""
+    package_store.adopt(tx, rollback.agent_id, rollback.target)
+    pending = {row.name for row in package_store.pending_of(tx, rollback.agent_id, rollback.target)}
+    newest = {change.name: change for change in changes if change.name not in pending}
+    package_store.remember(tx, [_row(rollback, one, now, installed=False, left_because="") for one in newest.values()])
+
+
 def _compare_with_inventory(
     tx: Tx,
     order: StoredOrder,

@@ -28,7 +28,7 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, undone_patch
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -234,6 +234,7 @@ def _remember(
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
+    undone_patch.after_result(tx, ended, now)
 
 
 def _left_open(tx: Tx, order: StoredOrder) -> str:

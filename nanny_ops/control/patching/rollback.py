@@ -27,6 +27,7 @@ from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.failure import undone_patch
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
@@ -101,6 +102,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             )
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
+        if order.outcome in DONE and row is not None:
+            undone_patch.after_rollback(tx, order, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
             snapshot.mark(tx, row, "rolled_back", now, reason="")
 
@@ -211,7 +214,7 @@ def _effects(guest: Guest) -> list[str]:
         "All that was written to its disks since the snapshot is lost for good: files, databases, mail and logs.",
         "Its configuration in Proxmox VE returns to that time too.",
         power.get(guest.status, "If the guest runs, it is powered off without a shutdown and started again."),
-        "The updates since then are undone. The next patch installs them again, unless you add a hold.",
+        "The updates since then are undone. Later patches leave the suspects among them; see 'nanny-ops hold list'.",
     ]
 
 

@@ -108,6 +108,12 @@ def was_outage(report: PatchReport) -> bool:
     return bool(report.suspects) and report.suspects[0].name in cut_off
 
 
+def offered(status: Upkeep | None) -> set[tuple[str, str]]:
+    """Return the newer releases that are known for the applications of a guest, as versions."""
+    known = [item.status for item in application_status.of(status)]
+    return {(as_package(item.name), item.newest) for item in known if item.state == "pending"}
+
+
 def pending(status: Upkeep | None) -> set[str]:
     """Return the applications of a guest that may have a newer version, by their names among packages."""
     return {as_package(item.updater.name) for item in application_status.of(status) if item.status.may_have_update}

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -71,9 +71,11 @@ def with_outlook(tx: Tx, subject: Subject, stops: Iterable[ReportItem]) -> list[
 
 def find(tx: Tx, subject: Subject) -> HeldItems:
     """Return what the next run will leave out or hold back on the targets of a report, as it stands now."""
-    if subject.parent is None or subject.parent.kind != "rollout" or not request_of(subject.parent).continues:
+    if subject.parent is None or subject.parent.kind != "rollout":
         return HeldItems()
-    if not (held_back := HeldBack(tx, subject.team_id)).histories:
+    request = request_of(subject.parent)
+    suspects = Suspects.of_team(tx, subject.team_id)
+    if request.policy.mode != "apply" or not suspects.histories:
         return HeldItems()
     targets = rollout_store.target_page(tx, subject.parent_id, MAX_TARGETS, 0)[0]
     pending = {
@@ -82,41 +84,50 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     found = HeldItems()
     spared: dict[tuple[Version, str], list[str]] = {}
     for target in targets:
-        own, packages = held_back.of(target.place), pending[target.scope].get(target.target, [])
-        if request_of(subject.parent).policy.security_only:  # it would not install the others anyway
+        own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
+        if request.by_hand and not own.damage:  # its own line names what it has left
+            continue
+        if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
-        held = held_back.on(target.place, ((item.name, item.version) for item in packages))
-        suspects = [item for item in packages if (item.name, item.version) in own.search.held]
-        for item in _of_target(target, own, suspects):
+        held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
+        own_held = held.intersection(own.held)
+        of_own = [item for item in packages if (item.name, item.version) in own_held]
+        for item in _of_target(target, own, of_own, is_left_out=request.continues):
             found.of_targets[target_key.parse(target.target).in_order, target.name] = item
-        found.versions |= held.keys()
-        for version in held.keys() - set(own.search.held):
-            spared.setdefault((version, held_back.charge(version, held[version])), []).append(target.name)
+        found.versions |= held
+        for version in held - own_held:
+            spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
     found.spared = [Spared(version, charge, names) for (version, charge), names in sorted(spared.items())]
     return found
 
 
-def _of_target(target: Target, own: FailureHistory, held: list[PlannedPackage]) -> Iterator[ReportItem]:
+def _of_target(
+    target: Target, own: FailureHistory, held: list[PlannedPackage], *, is_left_out: bool
+) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
     patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {key.vmid}'"
-    if own.is_hopeless:
+    named = target.name if key.is_host else str(key.vmid)
+    if own.is_hopeless and is_left_out:
         lines = [f"Its last {counted(own.in_a_row, 'patch was', 'patches were')} rolled back, whatever was held back."]
-        advice = f"It gets no updates until you find the cause and {patch}."
+        advice = f"It gets no updates until you find the cause and {patch}; that has to install something."
         yield ReportItem(name=target.name, status="left out", tone="bad", lines=lines, advice=advice)
     elif own.damage:
-        if own.damage.is_visible and own.order_id in target.orders.ids() and rollout_verdict.of(target).breakage:
-            return  # the item of its failure in this report says the same
+        is_told = own.damage.order_id in target.orders.ids()  # by the item of its failure in this report
+        if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
+            return
         lines = [f"Since its patch of {own.broken_at:%Y-%m-%d}: {own.damage.text}"]
-        advice = f"It gets no updates until you repair it, which each run checks, or {patch}."
-        if not own.damage.is_visible:
-            advice = f"It gets no updates until you roll it back, or repair it and {patch}; no check shows this repair."
-        yield ReportItem(name=target.name, status="left out", tone="bad", lines=lines, advice=advice)
+        advice = "Repair it, or roll it back."
+        if is_left_out:
+            advice = "It gets no updates until you repair it, which each run checks, or roll it back."
+        advice += f" If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+        status = "left out" if is_left_out else "needs repair"
+        yield ReportItem(name=target.name, status=status, tone="bad", lines=lines, advice=advice)
     elif held:
-        yield _held(target.name, own, held, patch)
+        yield _held(target.name, own, held, patch, named)
 
 
-def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str) -> ReportItem:
+def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, named: str) -> ReportItem:
     search, versions = own.search, [(item.name, item.version) for item in held]
     lines, advice = [], ""
     blamed = [version for version in versions if version in search.blamed]
@@ -127,8 +138,12 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
         lines.append(held_versions.proof(on_clone, broke_clone=True))
     if suspected := [version for version in blamed if version not in guilty]:
         lines.append(f"Suspected of having broken it: {held_versions.describe(suspected)}.")
-    if guessed := [version for version in versions if version not in search.blamed]:
+    if guessed := [version for version in versions if version in search.pool and version not in blamed]:
         lines.append(f"The cause is not known yet, and may be among these: {held_versions.describe(guessed)}.")
+    if undone := [version for version in versions if version not in (*blamed, *guessed)]:
+        lines.append(
+            f"An admin has rolled back {held_versions.describe(undone)}. {held_versions.how_to_install(named)}"
+        )
     if fixes := [item.name for item in held if item.security]:
         lines.append(f"Security fixes among them: {join_names(fixes)}.")
     if guessed and search.has_given_up:

@@ -1,17 +1,16 @@
-"""The patches of a rollout after a failure: what it restarts, and with ``continue`` what it leaves out or holds."""
+"""The patches of a rollout after a failure: the check that comes first, and the services that they restart."""
 
 from dataclasses import replace
 
-from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import image, options, script_support
-from nanny_ops.control.patching.failure import failure_history, held_suspects, repair_check, withholding
-from nanny_ops.control.patching.failure.held_versions import HeldBack
+from nanny_ops.control.patching import image, script_support
+from nanny_ops.control.patching.failure import failure_history, repair_check, undone_patch
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
@@ -22,7 +21,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import RESTART_ALSO
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_order import Hold, VersionLimit
+from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.text.clock import EPOCH
 
 
@@ -32,25 +31,9 @@ def as_check(child: StoredOrder) -> StoredOrder:
     return child.with_request(replace(spec, held_back=[]))
 
 
-def may_be_outdated(run: Run, target: Target, child: StoredOrder) -> bool:
-    """Return whether a check must show which versions a patch would get, since that decides what is held back."""
-    spec = child.request_as(PatchSpec)
-    if spec.held_back:  # a newer version may have appeared
-        return True
-    held_back = held_back_of(run)
-    if spec.mode != "apply" or not held_back.suspects or not held_suspects.of_teams(run.tx, [target.team_id]):
-        return False
-    return _is_stale(run, target)
-
-
-def _is_stale(run: Run, target: Target) -> bool:
-    status = patch_status_store.find(run.tx, *target.place)
-    return ((status and status.looked_at) or EPOCH) < held_back_of(run).since
-
-
 def ask_gate(run: Run, machine: Candidate) -> None:
     """Raise Conflict, with the ``outcome`` in its details, if the gate leaves a target out after an earlier failure."""
-    if run.request.policy.mode != "apply" or not held_back_of(run).histories:
+    if run.request.policy.mode != "apply" or not suspects_of(run).histories:
         return
     team_id = run.progress.team_id
     fleet = Availability(run.tx, team_id, patch_gate.service_tags(run.tx, team_id, run.request), run.now)
@@ -65,35 +48,47 @@ def check_before(
 ) -> StoredOrder | None:
     """Return the dry run that has to precede a patch, unless ``check`` was that. Raises Conflict to leave it out.
 
-    It shows whether a target that needed repair is healthy again, and whether newer versions have appeared.
+    It shows whether a target that needed repair is healthy again, and which versions the patch would get.
     """
-    held_back = held_back_of(run)
-    own = held_back.of(target.place)
-    if own.damage and not own.is_hopeless:
-        probes = repair_check.probes(run.tx, own.damage, run.request.policy, machine)
-        if probes is not None and check is None:
-            spec = replace(child.request_as(PatchSpec), probes=probes, dry_run_probes=bool(probes))
-            return as_check(child.with_request(spec))
-        if probes is not None and check is not None and repair_check.is_shown(run.tx, own.damage, check):
-            failure_history.repaired(run.tx, target.place)
-            run.held_back = None
+    if run.request.policy.mode != "apply":
+        return None
+    own = suspects_of(run).of(target.place)
+    if own.damage is not None:
+        if check is None:
+            spec = repair_check.with_probes(run.tx, own.damage, child.request_as(PatchSpec), machine.agent)
+            # Without probes, the patch that follows in any case shows as much.
+            if spec.dry_run_probes or run.request.continues:
+                return as_check(child.with_request(spec))
+        # A target that is tried again still has the check from before its harmful patch.
+        elif check.created_at >= own.placed_at and repair_check.is_shown(run.tx, own.damage, check):
+            failure_history.repaired(run.tx, target.place, own.damage.order_id)
+            run.suspects = None
     ask_gate(run, machine)
-    if check is None and (_is_stale(run, target) or own.search.held or _holds(run, target, child)):
+    if check is None and _may_be_outdated(run, target, child):
         return as_check(child)
     return None
 
 
-def with_holds(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
-    """Return a patch that leaves the suspect versions. Raises ValidationFailed if its agent cannot be told so."""
-    if not (holds := _holds(run, target, child)):
-        return child
+def _may_be_outdated(run: Run, target: Target, child: StoredOrder) -> bool:
+    """Return whether a check could change what a patch leaves."""
+    suspects = suspects_of(run)
+    if child.request_as(PatchSpec).held_back or suspects.of(target.place).held:  # a newer version may have appeared
+        return True
+    status = patch_status_store.find(run.tx, *target.place)
+    if child.vmid is not None and undone_patch.may_be_undone(status):
+        return True
+    return ((status and status.looked_at) or EPOCH) < suspects.since
+
+
+def without_needless_work(run: Run, target: Target, child: StoredOrder) -> StoredOrder:
+    """Return a patch that names no suspect that it leaves, and makes no backup if nothing else is pending."""
     spec = child.request_as(PatchSpec)
-    others = _selected(run, child, [hold.name for hold in holds])
-    child = child.with_request(replace(spec, held_back=holds, only=others if spec.only else []))
+    if not spec.held_back:
+        return child
+    others = _selected(run, child, [hold.name for hold in spec.held_back])
+    child = child.with_request(replace(spec, only=others if spec.only else []))
     if not others and (spec.only or backup_check.applies(run, target, child)):  # an empty list would mean all
         child = replace(child, request=image.without_packages(child.request))
-    if machine.agent is not None and not supports(machine.agent, ARGUMENT_LIST):
-        options.require_one_argument(child.request)
     return child
 
 
@@ -106,7 +101,7 @@ def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrd
     spec = child.request_as(PatchSpec)
     if not (spec.restart_services and spec.mode == "apply") or machine.agent is None:
         return child
-    if not (own := held_back_of(run).of(target.place)).units:
+    if not (own := suspects_of(run).of(target.place)).units:
         return child
     if not own.is_tried_by(_selected(run, child, spec.excluded)):
         return child
@@ -119,7 +114,7 @@ def with_restarts(run: Run, target: Target, machine: Candidate, child: StoredOrd
 def without_suspects(run: Run, target: Target, limit: VersionLimit) -> VersionLimit:
     """Return a limit without the versions that the target leaves; a canary may have one although there is a newer."""
     listed = [(name, version) for name, _, version in (entry.partition("=") for entry in limit.versions)]
-    held = held_back_of(run).on(target.place, listed)
+    held = suspects_of(run).on(target.place, listed)
     return replace(limit, versions=[f"{name}={version}" for name, version in listed if (name, version) not in held])
 
 
@@ -131,19 +126,8 @@ def _selected(run: Run, child: StoredOrder, excluded: list[str]) -> list[str]:
     return [name for name in names if not first_match(name, excluded)]
 
 
-def _holds(run: Run, target: Target, child: StoredOrder) -> list[Hold]:
-    if not held_back_of(run).histories:
-        return []
-    pending = [(row.name, row.candidate) for row in package_store.pending_of(run.tx, child.agent_id, child.target)]
-    held_back = held_back_of(run)
-    return [
-        withholding.as_hold(name, version, held_back.charge((name, version), broken))
-        for (name, version), broken in held_back.on(target.place, pending).items()
-    ]
-
-
-def held_back_of(run: Run) -> HeldBack:
-    """Return what a rollout holds back; it is read once in each step."""
-    if run.held_back is None:
-        run.held_back = HeldBack(run.tx, run.progress.team_id, run.request.policy.include_held)
-    return run.held_back
+def suspects_of(run: Run) -> Suspects:
+    """Return the suspects for the patches of a rollout; they are read once in each step."""
+    if run.suspects is None:
+        run.suspects = Suspects(run.tx, run.progress.team_id, run.request.policy.include_held)
+    return run.suspects

@@ -27,7 +27,7 @@ def applies(run: Run, target: Target, child: StoredOrder) -> bool:
     # Without a snapshot, an updater runs only for an application that the admin has accepted.
     if policy.run_updaters and policy.accept_outside_data and updater.pending(status):
         return False
-    if run.request.continues and failure_history.of(status).damage:
+    if failure_history.of(status).damage:
         return False  # its check has to bring probes
     guest = proxmox_store.known_guest(run.tx, target.scope, child.vmid) if child.vmid else None
     if guest is None or not child.request_as(PatchSpec).backup_storage:

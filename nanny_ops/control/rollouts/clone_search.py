@@ -133,7 +133,7 @@ def next_order(run: Run, target: Target, machine: Candidate, child: StoredOrder)
         return _as_try(child, _limit(run, first, search.next_try))
     # It raises if another member of its service needs repair by now; the last try stands for the check.
     after_failure.check_before(run, target, machine, child, order_store.find(run.tx, target.orders.patch))
-    child = after_failure.with_holds(run, target, machine, child)
+    child = after_failure.without_needless_work(run, target, child)
     child = after_failure.with_restarts(run, target, machine, child)
     failed = first.request_as(PatchSpec)
     spec = replace(
@@ -237,4 +237,4 @@ def _history(run: Run, target: Target) -> FailureHistory:
 
 def _record(run: Run, target: Target, search: Search) -> None:
     failure_history.record_tries(run.tx, target.place, search)
-    run.held_back = None  # it was read before this change
+    run.suspects = None  # it was read before this change

@@ -14,8 +14,8 @@ from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
-from nanny_ops.control.patching.failure import held_suspects, held_versions, withholding
-from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
+from nanny_ops.control.patching.failure import held_versions, withholding
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import hold_store, offered_store
@@ -26,7 +26,6 @@ from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
-from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
@@ -52,7 +51,7 @@ class Planner:
         self._gate = PatchGate.for_rollout(self.fleet, terms)
         self._estimates = estimate.load(tx, team_id, terms.policy.mode, now)
         self._exceptions = hold_store.active(tx, team_id, now)
-        self._held_back = held_versions.HeldBack(tx, team_id, terms.policy.include_held)
+        self._suspects = Suspects.of_team(tx, team_id, terms.policy.include_held)
         self._first_seen: dict[str, dict[str, datetime]] = {}
         self._wanted: dict[str, bool] = {}
         self._scope = ""
@@ -104,7 +103,6 @@ class Planner:
             estimate_seconds=patching + (0 if reboot == "no" else rebooting),
             estimate_source="history" if has_history else "default",
             held_back=held,
-            suspects=self._suspects(place, packages or [], images) if policy.mode == "apply" else [],
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             cautions=[*self._return(machine), *_cautions(known, packages or [])] if policy.mode == "apply" else [],
             lacks=self._lacks(machine),
@@ -120,33 +118,14 @@ class Planner:
         self, place: estimate.Place, packages: list[PlannedPackage]
     ) -> tuple[list[PlannedPackage], list[PlannedPackage]]:
         """Return the packages that are installed, and those that are held back after a failure."""
-        if not self._held_back.histories:
+        if self._terms.policy.mode != "apply" or not self._suspects.versions:
             return packages, []
-        held = {item.package for item in self._held_by_schedules(place)}
-        if self._terms.continues:
-            held = {name for name, _ in self._held_back.on(place, ((item.name, item.version) for item in packages))}
+        held = {name for name, _ in self._suspects.packages(place)}
         return [item for item in packages if item.name not in held], [item for item in packages if item.name in held]
-
-    def _held_by_schedules(self, place: estimate.Place) -> list[HeldSuspect]:
-        """Return the suspects that the draft of any patch leaves on a target."""
-        policy = self._terms.policy
-        if policy.mode != "apply" or not self._held_back.suspects:
-            return []
-        return held_suspects.of_target(self._tx, self._team_id, place, policy.include_held)
-
-    def _suspects(
-        self, place: estimate.Place, packages: list[PlannedPackage], images: list[PlannedImage]
-    ) -> list[PlannedPackage]:
-        """Return the planned updates that are suspects, and that no schedule holds."""
-        if not self._held_back.suspects:
-            return []
-        digests = dict.fromkeys((as_package(item.image), item.digest) for item in images if not item.why)
-        planned = [*packages, *(PlannedPackage(name=name, old_version="", version=digest) for name, digest in digests)]
-        return [item for item in planned if self._held_back.on(place, [(item.name, item.version)])]
 
     def _doubt(self, machine: Candidate, known: patch_status_store.Upkeep) -> str:
         """Return why a target may fail for a reason that is known already."""
-        own = self._held_back.of(machine.place)
+        own = self._suspects.of(machine.place)
         if refusal := self._gate.refusal(machine):
             may_be_repaired = own.damage and not own.is_hopeless
             return f"{refusal} It is left out{' unless a check shows it healthy' if may_be_repaired else ''}."
@@ -213,9 +192,7 @@ class Planner:
             return []
         guest = Guest.of(self._tx, known)
         plan = image_limit.narrow(ImagePlan(), self._terms, guest, self._start, None)
-        plan = withholding.of_images(plan, self._held_by_schedules(machine.place))
-        if self._terms.continues:
-            plan = image_limit.with_suspects(plan, self._held_back, machine.place)
+        plan = withholding.of_images(plan, self._suspects, machine.place)
         return list(image_limit.forecast(plan, guest, self._excluded(machine), self._terms.policy.accept_outside_data))
 
     def _applications(
@@ -226,9 +203,7 @@ class Planner:
             return []
         if machine.agent is None or updater.obstacle(self._tx, machine.agent):
             return []
-        plan = withholding.of_updaters(updater.plan_of(known, self._now), self._held_by_schedules(machine.place))
-        if self._terms.continues:
-            plan = updater_limit.without_suspects(plan, self._held_back, known)
+        plan = withholding.of_updaters(updater.plan_of(known, self._now), self._suspects, machine.place)
         plan = updater_limit.narrow(plan, self._terms, known, self._start, follows_canary=False)
         excluded, has_snapshot = self._excluded(machine), outlook.protection == "snapshot"
         return list(

@@ -1,4 +1,4 @@
-"""Which images the targets of a rollout get: those of its canaries and approved plan, old enough and not suspect."""
+"""Which images the targets of a rollout get: those of its canaries and approved plan, if they are old enough."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -6,8 +6,6 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.applications.store import Tag
-from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.protocol import image_name
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
 from nanny_ops.protocol.patch_report import PatchReport
@@ -50,16 +48,6 @@ def _old_enough(guest: Guest, before: datetime) -> dict[str, str]:
         elif latest and not newer:
             found.setdefault(service.image, latest[0])
     return found
-
-
-def with_suspects(plan: ImagePlan, held_back: HeldBack, place: Place) -> ImagePlan:
-    """Return a plan with the digests that a target leaves because they have broken it or others."""
-    versions = {
-        version for item in held_back.histories.values() for version in (*item.search.blamed, *item.search.pool)
-    }
-    held = held_back.on(place, sorted(version for version in versions if image_name.is_image(version[0])))
-    suspects = [ImageDigest(image=name.removeprefix(image_name.PREFIX), digest=digest) for name, digest in held]
-    return replace(plan, suspects=suspects)
 
 
 def within_plan(plan: ImagePlan, planned: Sequence[Mapping[str, str]]) -> ImagePlan:

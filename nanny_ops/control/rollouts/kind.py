@@ -16,6 +16,7 @@ from nanny_ops.control.orders.parent import ParentKind
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import step
 from nanny_ops.control.rollouts.state import Run
@@ -110,6 +111,8 @@ def prepare(
     team_id = person.team_for("operator", "patch", request.team_id)
     if not request.name.isprintable():
         raise ValidationFailed("name: use printable characters only.", field="name")
+    if request.accept_loss and not request.by_hand:
+        raise ValidationFailed("accept_loss: is only for targets that you name; set by_hand.", field="accept_loss")
     window_id = window_service.visible(tx, person.within(team_id), request.window).id if request.window else ""
     until = _parse_until(request, now)
     rollout_plan.check(tx, team_id, request)
@@ -133,6 +136,9 @@ def create(tx: Tx, prepared: Prepared, now: datetime, key: RequestKey | None = N
     rollout_store.add(tx, run.progress)
     rollout_plan.save(tx, run.progress, prepared.plan)
     run.emit("created")
+    if run.request.accept_loss and run.request.policy.mode == "apply":
+        for target, _ in prepared.plan.entries:
+            failure_history.accept_loss(tx, target.place, now)
     if run.request.approvers:
         run.request_approval("The plan needs approval.")
     run.save()

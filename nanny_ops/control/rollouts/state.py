@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats
-from nanny_ops.control.patching.failure.held_versions import HeldBack
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
@@ -55,7 +55,7 @@ class Run:
     #: The tested versions by platform, once this step has read them.
     tested: dict[str, Tested] | None = field(default=None, init=False)
     #: Likewise what is held back after failures.
-    held_back: HeldBack | None = field(default=None, init=False)
+    suspects: Suspects | None = field(default=None, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:

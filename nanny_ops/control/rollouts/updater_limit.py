@@ -1,12 +1,10 @@
-"""Which updaters the targets of a rollout run: those of its approved plan, for releases old enough and not suspect."""
+"""Which updaters the targets of a rollout run: those of its approved plan, for releases that are old enough."""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching.failure import held_applications, withholding
-from nanny_ops.control.patching.failure.held_versions import HeldBack
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.rollout import PlannedApplication, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp
@@ -27,11 +25,6 @@ def narrow(
     current = [item.name for item in known if item.state == "up_to_date"]
     plan = plan.leaving(young, "too_new").leaving(current, "current")
     return _only(plan, plan.wanted, "age_unknown")
-
-
-def without_suspects(plan: UpdaterPlan, held_back: HeldBack, status: Upkeep | None) -> UpdaterPlan:
-    """Return a plan that leaves the applications whose newest release has broken a guest."""
-    return withholding.without_applications(plan, [name for name, _ in held_applications.of(held_back, status)])
 
 
 def within_plan(plan: UpdaterPlan, approved: Collection[str]) -> UpdaterPlan:

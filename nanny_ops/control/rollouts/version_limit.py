@@ -41,17 +41,12 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
 
     Raises Conflict for a target that is left out after an earlier failure.
     """
-    continues = run.request.continues
-    if not continues:  # otherwise a check of the repair comes first
-        after_failure.ask_gate(run, machine)
-    if continues and (check := after_failure.check_before(run, target, machine, child, _check(run, target))):
+    if check := after_failure.check_before(run, target, machine, child, _check(run, target)):
         return check, True
-    if not continues and not was_checked(run, target) and after_failure.may_be_outdated(run, target, child):
-        return after_failure.as_check(child), True
     child, is_check = _limit(run, target, machine, child)
     if is_check:
         return child, True
-    child = after_failure.with_holds(run, target, machine, child) if continues else child
+    child = after_failure.without_needless_work(run, target, child)
     return after_failure.with_restarts(run, target, machine, child), False
 
 
@@ -68,8 +63,7 @@ def _limit(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> 
     limit = _of_canaries(run, found, pending) if follows else VersionLimit(untested=["*"], if_untested="install")
     if request.min_age_hours:
         limit = _old_enough(run, target, limit, pending)
-    if request.continues:
-        limit = after_failure.without_suspects(run, target, limit)
+    limit = after_failure.without_suspects(run, target, limit)
     spec = replace(
         child.request_as(PatchSpec), limit=limit, min_age_hours=request.min_age_hours, follows_canary=follows
     )
@@ -89,8 +83,6 @@ def with_images(run: Run, target: Target, child: StoredOrder, *, is_bound: bool)
     plan = image_limit.narrow(spec.images, run.request, guest, run.now, tested)
     if is_bound and (planned := rollout_store.plan_of(run.tx, target))["packages"] is not None:
         plan = image_limit.within_plan(plan, planned.get("images", []))
-    if run.request.continues:
-        plan = image_limit.with_suspects(plan, after_failure.held_back_of(run), target.place)
     return child.with_request(replace(spec, images=plan))
 
 
@@ -100,8 +92,6 @@ def with_updaters(run: Run, target: Target, child: StoredOrder, *, is_bound: boo
     if spec.updaters is None or not spec.run_updaters or spec.mode != "apply":
         return child
     plan, status = spec.updaters, patch_status_store.find(run.tx, *target.place)
-    if run.request.continues:
-        plan = updater_limit.without_suspects(plan, after_failure.held_back_of(run), status)
     plan = updater_limit.narrow(plan, run.request, status, run.now, follows_canary=_follows_canary(run))
     if is_bound and (planned := rollout_store.plan_of(run.tx, target))["packages"] is not None:
         approved = [item["name"] for item in planned.get("applications", ()) if not item["why"]]

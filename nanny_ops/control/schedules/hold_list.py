@@ -1,4 +1,4 @@
-"""What is held back: the holds of users and the suspects of schedules, as one list."""
+"""What is held back: the holds of users and the team's suspects, as one list."""
 
 import shlex
 from collections.abc import Collection, Sequence
@@ -28,7 +28,7 @@ from nanny_ops.protocol.text.clock import stamp
 def page(
     tx: Tx, teams: Collection[str], limit: int, offset: int, now: datetime, *, ended: bool, suspects: bool, prefix: str
 ) -> tuple[list[PackageException], int]:
-    """Return a page and the total: first the ``suspects`` of schedules, then the holds of users, newest first."""
+    """Return a page and the total: first the ``suspects``, then the holds of users, newest first."""
     first = [_of_suspect(item) for item in held_suspects.of_teams(tx, teams)] if suspects else []
     first = [item for item in first if item.id.startswith((prefix.lower(), f"exception-{prefix.lower()}"))]
     shown = first[offset : offset + limit]
@@ -87,7 +87,7 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
 
 
 def proposals(tx: Tx, teams: Collection[str], now: datetime) -> list[ProposedHold]:
-    """Return the proposed holds, without those that schedules keep already on every target that they are for."""
+    """Return the proposed holds, without those that are held already on every target that they are for."""
     found = hold_proposal.find(tx, teams, now)
     held = {(one.team_id, one.package, one.version): one for one in held_suspects.of_teams(tx, teams if found else ())}
 
@@ -139,15 +139,15 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         agent_id=_key(targets[0]) if scope == "host" else "",
         guest_id=_key(targets[0]) if scope == "guest" else "",
         created_by="",
-        created_at=stamp(min(item.broken_at for item in suspect.broken)),
+        created_at=stamp(min(item.found_at((suspect.package, suspect.version)) for item in suspect.broken)),
         expires_at=None,
         removed_at=None,
         active=True,
         team_id=suspect.team_id,
         version=suspect.version,
-        held_by=f"schedule {join_names(sorted(suspect.schedules))}",
+        held_by="nanny-ops",
         applies_to=join_names(sorted(target.name for target in targets)),
-        on_trial=not any(item.search.keeps((suspect.package, suspect.version)) for item in suspect.broken),
+        on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
         release_command=_command(suspect.id),
     )
 

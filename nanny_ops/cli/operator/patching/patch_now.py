@@ -3,6 +3,7 @@
 It starts a rollout of them, since only a rollout reboots where that is required.
 """
 
+import shlex
 import uuid
 from contextlib import suppress
 from dataclasses import asdict
@@ -10,7 +11,7 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait, suspect_prompt
+from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait
 from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, INCLUDE_HELD_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
@@ -34,6 +35,9 @@ DRY_RUN: dict[str, Any] = {"mode": "dry-run", "protect": "none", "probes": []}
 IgnoreExclusion = Annotated[
     bool, typer.Option("--ignore-exclusion", help="Patch a guest that is left alone, this time.", rich_help_panel=MORE)
 ]
+AcceptLoss = Annotated[
+    bool, typer.Option("--accept-loss", help="What an earlier patch broke needs no repair.", rich_help_panel=MORE)
+]
 StartStopped = Annotated[
     bool, typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=MORE)
 ]
@@ -52,6 +56,7 @@ def now(
         list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)
     ] = None,
     ignore_exclusion: IgnoreExclusion = False,
+    accept_loss: AcceptLoss = False,
     images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
     updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
     accept_outside_data: Annotated[
@@ -85,10 +90,8 @@ def now(
                 [one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes
             )
         request = _request(found, policy | DRY_RUN if dry_run else policy, reboots=not no_reboot)
+        request["accept_loss"] = accept_loss
         plan = _plan(client, request, len(found))
-        if not (dry_run or yes) and (suspects := suspect_prompt.to_leave_out(plan)):
-            request = _request(found, policy | {"exclude": [*policy["exclude"], *suspects]}, reboots=not no_reboot)
-            plan = _plan(client, request, len(found))
         if not dry_run:
             _confirm(plan, found, yes=yes)
         rollout = client.start_rollout(request, key=str(uuid.uuid4()))
@@ -157,11 +160,17 @@ def _confirm(plan: RolloutPlan, targets: list[Target], *, yes: bool) -> None:
 def _describe(plan: RolloutPlan, target: Target, *, asks: bool) -> None:
     """Print what is peculiar to this plan; before a question, also the updates and whether a reboot may follow."""
     lines = [*(plan_words.outline(plan) if asks else ()), *plan_words.exceptions(plan)]
-    lines += suspect_prompt.how_to_install(plan)
+    lines += _how_to_install(plan)
     if target.guest is None:
         lines.append(f"To move the guests away and reboot a node, use 'nanny-ops node patch {target.name}'.")
     print_lines(lines, err=True)
     warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
+
+
+def _how_to_install(plan: RolloutPlan) -> list[str]:
+    """Return a line with the option that installs the suspects which a plan leaves; none if it leaves none."""
+    names = ",".join(plan.held_suspects())
+    return [f"To try what is held back, add --include-held {shlex.quote(names)}."] if names else []
 
 
 def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, Any]) -> None:
@@ -171,7 +180,7 @@ def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, A
         policy = policy | {"ignore_exclusion": True}
     with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
         plan = client.plan_rollout(_request(targets, policy, reboots=False))
-        lines += [*plan_words.left_updates(plan), *suspect_prompt.how_to_install(plan)]
+        lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
     print_lines(lines, err=True)
 
 

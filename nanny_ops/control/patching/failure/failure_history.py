@@ -1,6 +1,7 @@
 """What a failed patch leaves for the later ones: the suspect versions, and whether its target needs repair.
 
-It is recorded for every patch. Only rollouts with ``after_failure`` continue hold versions back or leave a target out.
+It is recorded for every patch, and ``suspects.py`` reads from it what is held. The need of a repair ends only when a
+check or a patch has seen that what was lost is back, or when an admin accepts the loss.
 """
 
 from collections.abc import Collection, Sequence
@@ -10,6 +11,8 @@ from typing import Any
 
 import msgspec
 
+from nanny_ops.control.accounts import audit
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
@@ -38,6 +41,8 @@ from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
 
 #: Units of a failure that are kept.
 MAX_UNITS = 16
+#: Harmful patches of a target that are kept.
+MAX_HARMFUL = 8
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -70,13 +75,42 @@ class FailureHistory:
     guilty: list[Version] = field(default_factory=list)
     #: Those of them that have broken only a rehearsal, and never the target.
     guilty_on_clone: list[Version] = field(default_factory=list)
+    #: Versions that it blames and has kept, since an admin has accepted the loss. They stay held for the others.
+    accepted: list[Version] = field(default_factory=list)
+    #: The versions of patches that had passed, and that an admin has undone; and when that was last noticed.
+    undone: list[Version] = field(default_factory=list)
+    undone_at: datetime = EPOCH
+    #: The last patches that have given it suspects.
+    harmful_patches: list[str] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
-        return bool(self.has_failed or self.damage or self.search.blamed or self.search.pool or self.released)
+        return bool(self.has_failed or self.damage or self.suspects or self.released)
+
+    @property
+    def suspects(self) -> list[Version]:
+        """Return all versions that it speaks against."""
+        return list(dict.fromkeys([*self.search.blamed, *self.search.pool, *self.accepted, *self.undone]))
+
+    @property
+    def held(self) -> list[Version]:
+        """Return the versions that its own next patch leaves."""
+        return [*self.search.held, *self.undone]
+
+    def blames(self, version: Version) -> bool:
+        """Return whether its evidence against a version is enough to hold that on other targets."""
+        return version in self.search.blamed or version in self.accepted
+
+    def keeps(self, version: Version) -> bool:
+        """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
+        return self.search.keeps(version) or version in self.accepted or version in self.undone
+
+    def found_at(self, version: Version) -> datetime:
+        """Return when a version has become its suspect, or a later one has."""
+        return self.undone_at if version in self.undone else self.broken_at
 
     @property
     def is_hopeless(self) -> bool:
@@ -91,10 +125,12 @@ class FailureHistory:
     def releasing(self, versions: Collection[Version]) -> "FailureHistory":
         """Return the history in which these suspects are tried again, also if the target was given up."""
         found = [version for version in versions if version in (*self.search.blamed, *self.search.pool)]
+        accepted = [version for version in self.accepted if version not in versions]
+        rest = replace(self, accepted=accepted, undone=[version for version in self.undone if version not in versions])
         if not found:
-            return self
+            return rest
         tries = min(self.in_a_row, MAX_FAILURES)
-        return replace(self, search=self.search.without(found), released=[*self.released, *found], in_a_row=tries)
+        return replace(rest, search=self.search.without(found), released=[*self.released, *found], in_a_row=tries)
 
 
 def of(status: Upkeep | None) -> FailureHistory:
@@ -117,8 +153,14 @@ def of_team(tx: Tx, team_id: str) -> dict[Place, FailureHistory]:
 
 def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | None = None) -> set[Version]:
     """Return those of the versions that a target runs which needs no repair, ``but`` for one target."""
-    unwell = {but, *(place for place, item in of_team(tx, team_id).items() if item.damage or item.is_half_installed)}
-    return {version for version, on in failure_history_store.installed_on(tx, team_id, versions).items() if on - unwell}
+    histories = of_team(tx, team_id)
+    unwell = {but, *(place for place, item in histories.items() if item.damage or item.is_half_installed)}
+    against = {(place, version) for place, item in histories.items() for version in (*item.accepted, *item.undone)}
+    return {
+        version
+        for version, places in failure_history_store.installed_on(tx, team_id, versions).items()
+        if any((place, version) not in against for place in places - unwell)
+    }
 
 
 def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
@@ -178,13 +220,13 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
     if stored.order_id == patch.id and stored.search.tries and verdict.level not in DOWN:
         return  # clones have shown more since than the patch did
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
-    old = replace(old, search=replace(old.search, tries=None))
+    old = replace(old, search=replace(old.search, tries=None), undone=stored.undone, undone_at=stored.undone_at)
     if verdict.level in PASSED and not old.is_open:
         _put(tx, status, None)
         return
     new = replace(
         _after(tx, old, patch, verdict, looks),
-        name=_name(tx, patch, place),
+        name=name_of(tx, patch),
         order_id=patch.id,
         placed_at=patch.created_at,
         has_failed=verdict.level not in PASSED,
@@ -212,10 +254,29 @@ def record_tries(tx: Tx, place: Place, search: Search) -> None:
         _put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
 
 
-def repaired(tx: Tx, place: Place) -> None:
-    """Record that a target was seen healthy again."""
-    if (status := patch_status_store.find(tx, *place)) is not None:
-        _put(tx, status, replace(of(status), damage=None))
+def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now: datetime) -> None:
+    """Record that an admin has undone these versions on the target of an order."""
+    if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
+        own = of(status)
+        _put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
+
+
+def repaired(tx: Tx, place: Place, order_id: str) -> None:
+    """Record that a target was seen as healthy as before a patch; that says nothing about an earlier loss."""
+    status = patch_status_store.find(tx, *place)
+    own = of(status)
+    if status is not None and own.damage is not None and own.damage.order_id == order_id:
+        _put(tx, status, replace(own, damage=None))
+
+
+def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
+    """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
+    status = patch_status_store.find(tx, *place)
+    own = of(status)
+    if status is None or own.damage is None:
+        return
+    audit.note(tx, "patch.accept_loss", own.damage.order_id, now, status.team_id, name=own.name, loss=own.damage.text)
+    _put(tx, status, replace(own, damage=None, accepted=sorted({*own.accepted, *own.search.blamed})))
 
 
 def _after(
@@ -229,16 +290,12 @@ def _after(
             return _after_stop(tx, old, patch, changes)
         if verdict.level not in PASSED and not verdict.changed:
             return old
-        installed = {(change.name, change.version) for change in changes}
-        pending = _pending(tx, patch)
-        released = [version for version in old.released if version[0] in pending]
-        search = old.search.after_success(installed, pending)
-        is_half = old.is_half_installed and _reports(tx, patch, ())[0].leaves_half_installed
-        return replace(old, in_a_row=0, damage=None, is_half_installed=is_half, search=search, released=released)
+        return _after_harmless(tx, old, patch, verdict, changes)
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
-        new = replace(new, damage=Damage.of(patch.id, verdict, _reports(tx, patch, looks)), in_a_row=old.in_a_row)
+        damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
+        new = replace(new, damage=old.damage.adding(damage) if old.damage else damage, in_a_row=old.in_a_row)
     if verdict.level == "unknown" or patch_upgrade.is_upgrade(patch):  # nothing says that an update is at fault
         return new
     ranking, search = rank(tx, patch, changes, looks), old.search
@@ -253,7 +310,28 @@ def _after(
         if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
             search = search.in_doubt_of(earlier)
     released = [version for version in old.released if version not in ranking.versions]
+    new = replace(new, harmful_patches=[*old.harmful_patches, patch.id][-MAX_HARMFUL:])
     return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking), released=released)
+
+
+def _after_harmless(
+    tx: Tx, old: FailureHistory, patch: StoredOrder, verdict: TargetVerdict, changes: Sequence[PackageChange]
+) -> FailureHistory:
+    """Return the history after a patch that has left its target no worse than it has found that."""
+    (report,) = _reports(tx, patch, ())
+    pending = _pending(tx, patch)
+    new = replace(
+        old,
+        is_half_installed=old.is_half_installed and report.leaves_half_installed,
+        released=[version for version in old.released if version[0] in pending],
+        undone=[version for version in old.undone if version[0] in pending],
+    )
+    if old.damage is not None and not old.damage.is_ended_by(report):
+        return new  # a broken target clears no suspect
+    if old.is_hopeless and not verdict.changed:
+        return replace(new, damage=None)  # only an installation shows that it bears one
+    installed = {(change.name, change.version) for change in changes}
+    return replace(new, in_a_row=0, damage=None, search=old.search.after_success(installed, pending))
 
 
 def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequence[PackageChange]) -> FailureHistory:
@@ -291,9 +369,13 @@ def _pending(tx: Tx, patch: StoredOrder) -> set[str]:
     return others | {row.name for row in package_store.pending_of(tx, patch.agent_id, patch.target)}
 
 
-def _name(tx: Tx, patch: StoredOrder, place: Place) -> str:
-    guest = proxmox_store.known_guest(tx, place[0], patch.vmid) if patch.vmid else None
-    return guest.name if guest else patch.spec.name or patch.target
+def name_of(tx: Tx, order: StoredOrder) -> str:
+    """Return the name of an order's target."""
+    if order.vmid:
+        guest = proxmox_store.known_guest(tx, status_update.place(tx, order)[0], order.vmid)
+        return guest.name if guest else order.spec.name or order.target
+    agent = agent_store.find(tx, order.agent_id)
+    return order.spec.name or (agent.hostname if agent else order.target)
 
 
 def _put(tx: Tx, status: Upkeep, history: FailureHistory | None) -> None:

@@ -1,11 +1,8 @@
-"""The suspect versions that schedules hold, and on which targets: `hold list` shows them, and every patch leaves them.
-
-Without such a schedule nothing is held, so that the next patch tries again after the admin has mended the cause.
-"""
+"""The suspects that some target is offered at present, as the list of holds shows them."""
 
 import uuid
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
@@ -13,15 +10,11 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import held_applications, held_versions
+from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.held_versions import HeldBack
-from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import holding_schedule_store, package_store
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol.image_name import as_package, is_image
-from nanny_ops.protocol.patch import PatchTerms
-from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.image_name import as_package
 
 
 @dataclass(frozen=True)
@@ -33,7 +26,6 @@ class HeldSuspect:
     version: str
     broken: list[FailureHistory]
     targets: dict[Place, Candidate] = field(default_factory=dict)
-    schedules: set[str] = field(default_factory=set)
 
     @property
     def id(self) -> str:
@@ -47,14 +39,9 @@ class HeldSuspect:
 
 
 def of_teams(tx: Tx, teams: Collection[str]) -> list[HeldSuspect]:
-    """Return the versions that a schedule would install but for a failure, by name; paused schedules count too."""
+    """Return the versions that a patch would install if they were no suspects, by name."""
     found = [item for team_id in teams for item in _of_team(tx, team_id)]
     return sorted(found, key=lambda item: (item.package, item.version, item.team_id))
-
-
-def of_target(tx: Tx, team_id: str, place: Place, included: Collection[str]) -> list[HeldSuspect]:
-    """Return the versions that a patch of a target leaves; ``included`` are the patterns of those that it may have."""
-    return [item for item in _of_team(tx, team_id) if place in item.targets and not first_match(item.package, included)]
 
 
 def _of_team(tx: Tx, team_id: str) -> list[HeldSuspect]:
@@ -62,43 +49,20 @@ def _of_team(tx: Tx, team_id: str) -> list[HeldSuspect]:
 
 
 def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
-    held_back = HeldBack(tx, team_id)
-    if not held_back.suspects:
+    suspects = Suspects.of_team(tx, team_id)
+    if not suspects.versions:
         return []
-    pending = package_store.pending_named(tx, team_id, {name for name, _ in held_back.suspects})
-    images = [version for version in held_back.suspects if is_image(version[0])]
     found: dict[Version, HeldSuspect] = {}
-    for schedule, terms, target in _scheduled(tx, team_id):
-        offered = [(row.name, row.candidate) for row in pending.get(target.place, ()) if _selects(terms, row)]
-        if terms.update_images and held_back.on(target.place, images):
-            offered += _offered_images(tx, target.place, images)
-        versions = list(held_back.on(target.place, offered))
-        if terms.run_updaters:
-            versions += held_applications.of(held_back, patch_status_store.find(tx, *target.place))
+    for target in selection.all_candidates(tx, team_id):
+        if target.guest is not None and (target.guest.gone_at is not None or target.guest.template):
+            continue
+        versions = [*suspects.packages(target.place), *suspects.applications(target.place)]
+        if images := suspects.images(target.place):
+            versions += _offered_images(tx, target.place, images)
         for version in versions:
-            if not first_match(version[0], [*terms.exclude, *terms.include_held]):
-                held = found.setdefault(version, HeldSuspect(team_id, *version, held_back.suspects[version]))
-                held.targets[target.place] = target
-                held.schedules.add(schedule)
+            held = found.setdefault(version, HeldSuspect(team_id, *version, suspects.versions[version]))
+            held.targets[target.place] = target
     return list(found.values())
-
-
-def _scheduled(tx: Tx, team_id: str) -> Iterator[tuple[str, PatchTerms, Candidate]]:
-    """Yield the name, the terms and each target of the schedules that hold suspects back.
-
-    Their exclusions do not count: to exclude a guest after its rollback must not release its suspect.
-    """
-    schedules = holding_schedule_store.of_team(tx, team_id)
-    candidates = selection.all_candidates(tx, team_id) if schedules else []
-    for name, terms in schedules:
-        for target in selection.matching(candidates, replace(terms.select, updates=""), Select()):
-            yield name, terms.policy, target
-
-
-def _selects(terms: PatchTerms, row: package_store.Package) -> bool:
-    if terms.security_only and not row.security:
-        return False
-    return not terms.only or first_match(row.name, terms.only) is not None
 
 
 def _offered_images(tx: Tx, place: Place, suspects: Collection[Version]) -> Iterator[Version]:

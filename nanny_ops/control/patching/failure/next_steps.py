@@ -118,7 +118,7 @@ def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
 
 
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
-    """Return whether a patch is part of work that holds its suspects back by itself in later runs."""
+    """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
     parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
     return parent is not None and parent.kind == "rollout" and parent.request_as(RolloutTerms).continues
 

@@ -1,47 +1,80 @@
-"""A target that a patch has left in need of repair: how a dry run can show that it is healthy again."""
+"""A target that a patch has left in need of repair: the dry run that can show that what it lost is back."""
+
+from dataclasses import replace
 
 import msgspec
 
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching import carried_baseline, status_update
+from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
-from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.logic.health import SERVICES
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
-from nanny_ops.protocol.verdict import PASSED
 
 
-def probes(tx: Tx, damage: Damage, policy: PatchTerms, machine: Candidate) -> list[Probe] | None:
-    """Return the probes that a target has to pass; None if none can show that its damage is repaired."""
-    if not (damage.is_visible or _was_rolled_back(tx, damage, machine)):
-        return None
-    found = msgspec.convert(damage.probes, list[Probe]) + [probe for probe in policy.probes if probe.kind in STATELESS]
-    can_probe = machine.agent is not None and DRY_RUN_PROBES in machine.agent.features
-    return found[:MAX_PROBES] if can_probe or not found else None
+def with_probes(tx: Tx, damage: Damage, spec: PatchSpec, agent: Agent | None) -> PatchSpec:
+    """Return a spec whose dry run looks for what was lost.
+
+    A page or a crash loop has no probe. For these the node compares the target with its state before the harmful patch.
+    """
+    if agent is None or DRY_RUN_PROBES not in agent.features:
+        return spec
+    probes = [*msgspec.convert(damage.probes, list[Probe]), *damage.own_probes]
+    probes += [probe for probe in spec.probes if probe.kind in STATELESS and probe not in probes]
+    patch = order_store.find(tx, damage.order_id) if damage.needs_comparison else None
+    if patch is not None and not patch_upgrade.is_upgrade(patch) and carried_baseline.can_check(tx, patch, agent):
+        probes.insert(0, Probe(kind="services"))
+        spec = replace(spec, verifies=patch.id)
+    return replace(spec, probes=probes[:MAX_PROBES], dry_run_probes=bool(probes))
 
 
 def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
-    """Return whether a dry run has shown a target healthy; a repository that does not answer is no objection."""
-    verdict = patch_verdict.of(check)
-    if verdict.level not in PASSED and not (verdict.level == "failed" and verdict.reason(Outcome.PARTIAL)):
+    """Return whether a dry run has shown a target repaired; a repository that does not answer is no objection."""
+    if check.outcome not in (*GOOD, Outcome.PARTIAL):
         return False
-    results = restored(patch_store.report_of(tx, check.id) or {}).probes
-    if not results:
-        return not (damage.probes or check.request_as(PatchSpec).dry_run_probes)
-    return all(result.healthy or result.name in damage.excused for result in results)
+    report = restored(patch_store.report_of(tx, check.id) or {})
+    if not report.probes and (damage.probes or check.request_as(PatchSpec).dry_run_probes):
+        return False
+    if any(not result.healthy and result.name not in (SERVICES, *damage.excused) for result in report.probes):
+        return False
+    # Another loss may be the admin's own change since then.
+    if any(change.name in damage.lost for change in report.losses()):
+        return False
+    is_as_before = report.watch is not None and report.watch.result == "healthy"
+    if (damage.is_visible or is_as_before) and damage.passes_own_probes(report):
+        return True
+    return _was_rolled_back(tx, damage, check) or _is_behind_patch(tx, damage, check)
 
 
-def _was_rolled_back(tx: Tx, damage: Damage, machine: Candidate) -> bool:
-    """Return whether an admin has gone back to the snapshot since the patch."""
-    rows = snapshot_store.of_guests(tx, machine.place[0], [machine.guest.vmid]) if machine.guest else []
+def _was_rolled_back(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
+    """Return whether an admin has ordered the rollback to the snapshot of the patch."""
+    scope, _ = status_update.place(tx, check)
+    rows = snapshot_store.of_guests(tx, scope, [check.vmid]) if check.vmid else []
     return any(
         row.operation_id == damage.order_id and row.state == "rolled_back" and row.state_at > row.created_at
         for row in rows
     )
+
+
+def _is_behind_patch(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
+    """Return whether all upgrades of the patch are gone, as after a rollback in Proxmox VE or a restore."""
+    rows = package_store.pending_of(tx, check.agent_id, check.target)
+    pending = {row.name: row for row in rows if row.operation_id == check.id}
+    upgrades = [
+        one for one in patch_store.changes_of(tx, damage.order_id) if one.old_version and one.action not in GONE
+    ]
+    for upgrade in upgrades:
+        row = pending.get(upgrade.name)
+        if row is None or not (row.installed == upgrade.old_version or row.candidate == upgrade.version):
+            return False
+    return bool(upgrades)

@@ -1,12 +1,13 @@
 """What a patch has left in need of repair, and the probes that can show that it is repaired."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Self
 
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport, ServiceChange
-from nanny_ops.protocol.probe import MAX_PROBES
+from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Losses that one look at a unit or a port cannot tell from health.
@@ -24,10 +25,20 @@ class Damage:
     is_visible: bool = True
     #: Names of probes that failed before the patch too.
     excused: list[str] = field(default_factory=list)
+    #: The names of the services, ports and pages that were lost; empty if a release before 0.6.0 has stored it.
+    lost: list[str] = field(default_factory=list)
+    #: The names of the admin's own probes that have failed, and then all of theirs that a dry run can repeat.
+    failed_probes: list[str] = field(default_factory=list)
+    own_probes: list[Probe] = field(default_factory=list)
 
     @classmethod
-    def of(cls, order_id: str, verdict: TargetVerdict, reports: Sequence[PatchReport]) -> Self:
-        """Read the reports of the later checks and, last, of the patch."""
+    def of(
+        cls, order_id: str, verdict: TargetVerdict, reports: Sequence[PatchReport], ordered: Sequence[Probe]
+    ) -> Self:
+        """Read the reports of the later checks and, last, of the patch, which had the ``ordered`` probes."""
+        excused = health.excused_by(reports[-1])
+        latest = next((report.probes for report in reports if report.probes), [])
+        failed = sorted({probe.name for probe in health.newly_failing(latest, {health.SERVICES, *excused})})
         lost = [change for report in reports for change in report.service_changes or () if change.lost]
         probes = list(filter(None, map(_probe, {change.name: change for change in lost}.values())))
         units = [{"kind": "unit", "unit": name} for name in reports[-1].boot_services if UNIT.fullmatch(name)]
@@ -36,8 +47,39 @@ class Damage:
             text=" ".join(verdict.headlines()),
             probes=(probes if lost else units)[:MAX_PROBES],
             is_visible=not lost or (bool(probes) and _UNSEEN.isdisjoint(change.how for change in lost)),
-            excused=[probe.name for probe in reports[-1].probes if probe.stage == "before" and not probe.healthy],
+            excused=sorted(excused),
+            lost=sorted({change.name for change in lost}),
+            failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
+            own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
         )
+
+    @property
+    def needs_comparison(self) -> bool:
+        """Return whether something was lost that its probes cannot see."""
+        return not self.is_visible or len(self.lost) > len(self.probes)
+
+    def adding(self, later: Self) -> Self:
+        """Return the damage after a further patch has done harm; that one has never seen the earlier losses."""
+        return replace(
+            self,
+            probes=[*self.probes, *(probe for probe in later.probes if probe not in self.probes)][:MAX_PROBES],
+            is_visible=self.is_visible and later.is_visible,
+            lost=sorted({*self.lost, *later.lost}),
+            failed_probes=sorted({*self.failed_probes, *later.failed_probes}),
+            own_probes=[*self.own_probes, *(probe for probe in later.own_probes if probe not in self.own_probes)],
+        )
+
+    def passes_own_probes(self, report: PatchReport) -> bool:
+        """Return whether each of the admin's probes that had failed has passed in a report."""
+        return {probe.name for probe in report.probes if probe.healthy}.issuperset(self.failed_probes)
+
+    def is_ended_by(self, patch: PatchReport) -> bool:
+        """Return whether a patch that has passed has also seen all that was lost.
+
+        Passing alone shows nothing, since a patch compares its target with the broken state in which it found that.
+        """
+        are_running = all(probe.get("unit") in patch.boot_services for probe in self.probes)
+        return are_running and not self.needs_comparison and self.passes_own_probes(patch)
 
 
 def _probe(change: ServiceChange) -> dict[str, Any] | None:

@@ -1,56 +1,57 @@
 """Keep the suspects that are held out of a patch. Every patch is drafted with this, whoever has ordered it."""
 
 import shlex
-from collections.abc import Iterable
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history, held_suspects
-from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
+from nanny_ops.control.patching.failure import undone_patch
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import image_name, updater
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
-from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchRequest
 from nanny_ops.protocol.patch_order import Hold
 from nanny_ops.protocol.updater import UpdaterPlan
 
 #: Characters of the reason of a hold.
 MAX_REASON = 1024
+#: For so long a patch leaves a suspect's package on a target that no check has looked at since, whatever the version.
+UNCHECKED_FOR = timedelta(days=2)
 
 
 class ContinuingPatch(PatchRequest):
     """The request of a rollout that goes on after failures: it leaves a suspect that it names, and reports that."""
 
 
-def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> PatchSpec:
+def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec, now: datetime) -> PatchSpec:
     """Return a spec that leaves the suspects which are held on its target, except those of its ``include_held``."""
     if spec.mode != "apply":
         return spec
-    suspects = held_suspects.of_target(tx, team_id, place, spec.include_held)
-    own = failure_history.of_team(tx, team_id).get(place) if suspects and spec.repair else None
-    if own is not None and own.is_half_installed:  # the guest has that version already, and is to finish with it
-        suspects = [item for item in suspects if (item.package, item.version) not in own.search.held]
-    if not suspects:
-        return spec
-    packages = [item for item in suspects if is_for_package_manager(item.package)]
-    spec = replace(spec, held_back=[as_hold(item.package, item.version, item.charge) for item in packages])
+    suspects = Suspects.of_team(tx, team_id, spec.include_held)
+    holds = _of_packages(suspects, place, spec)
+    # A precaution must not get a patch refused. And only a script with an inventory says which version it has left.
+    if spec.known_inventory and not spec.only:
+        holds += _precautions(tx, suspects, place, spec, now)
+    if holds or spec.held_back:
+        spec = replace(spec, held_back=holds)
     if spec.images is not None and spec.update_images:
-        spec = replace(spec, images=of_images(spec.images, suspects))
+        spec = replace(spec, images=of_images(spec.images, suspects, place))
     if spec.updaters is not None and spec.run_updaters:
-        spec = replace(spec, updaters=of_updaters(spec.updaters, suspects))
+        spec = replace(spec, updaters=of_updaters(spec.updaters, suspects, place))
     return spec
 
 
-def refresh(tx: Tx, order: StoredOrder) -> StoredOrder:
+def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
     """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
     spec = order.request_as(PatchSpec)
-    held = apply(tx, order.team_id, status_update.place(tx, order), spec).held_back
+    held = apply(tx, order.team_id, status_update.place(tx, order), spec, now).held_back
     return order if held == spec.held_back else order.with_request(replace(spec, held_back=held))
 
 
@@ -77,27 +78,37 @@ def _named(spec: PatchSpec) -> list[Hold]:
     return named
 
 
-def as_hold(package: str, version: str, charge: str) -> Hold:
-    """Return the hold by which an order leaves a suspect package."""
-    return Hold(name=package, reason=f"{version} {charge}."[:MAX_REASON], scope="guest")
+def _of_packages(suspects: Suspects, place: Place, spec: PatchSpec) -> list[Hold]:
+    if not suspects.versions:
+        return []
+    versions = suspects.packages(place)
+    own = suspects.of(place)
+    if spec.repair and own.is_half_installed:  # the guest has that version already, and is to finish with it
+        versions = [version for version in versions if version not in own.search.held]
+    return [_as_hold(version, suspects.charge(place, version)) for version in versions]
 
 
-def of_images(plan: ImagePlan, suspects: list[HeldSuspect]) -> ImagePlan:
-    """Return a plan that leaves the digests among some suspects."""
+def _precautions(tx: Tx, suspects: Suspects, place: Place, spec: PatchSpec, now: datetime) -> list[Hold]:
+    """Return holds for what the last check of a target is too old to show; a rollout checks first, and needs none."""
+    holds = [_as_hold(one, suspects.charge(place, one)) for one in suspects.unchecked(place, now - UNCHECKED_FOR)]
+    undone = [one for one in undone_patch.presumed(tx, place, now) if not first_match(one[0], spec.include_held)]
+    return [*holds, *(_as_hold(one, "was installed before a rollback or restore") for one in undone)]
+
+
+def _as_hold(version: Version, charge: str) -> Hold:
+    name, number = version
+    return Hold(name=name, reason=f"{number} {charge}."[:MAX_REASON], scope="guest")
+
+
+def of_images(plan: ImagePlan, suspects: Suspects, place: Place) -> ImagePlan:
+    """Return a plan that leaves the digests which are held on a target."""
     digests = [
-        ImageDigest(image=item.package.removeprefix(image_name.PREFIX), digest=item.version)
-        for item in suspects
-        if image_name.is_image(item.package)
+        ImageDigest(image=name.removeprefix(image_name.PREFIX), digest=digest)
+        for name, digest in suspects.images(place)
     ]
     return replace(plan, suspects=digests)
 
 
-def of_updaters(plan: UpdaterPlan, suspects: list[HeldSuspect]) -> UpdaterPlan:
-    """Return a plan that leaves the applications among some suspects."""
-    return without_applications(plan, [item.package for item in suspects])
-
-
-def without_applications(plan: UpdaterPlan, suspects: Iterable[str]) -> UpdaterPlan:
-    """Return a plan that leaves the applications among the names of suspects, such as ``app:notes``."""
-    names = [name.removeprefix(updater.PREFIX) for name in suspects if updater.is_application(name)]
-    return plan.leaving(names, "suspect")
+def of_updaters(plan: UpdaterPlan, suspects: Suspects, place: Place) -> UpdaterPlan:
+    """Return a plan that leaves the applications which are held on a target."""
+    return plan.leaving([name.removeprefix(updater.PREFIX) for name, _ in suspects.applications(place)], "suspect")

@@ -10,6 +10,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -31,6 +32,7 @@ class Choice(BaseModel):
     include_held: list[str] = []
     security_only: bool = False
     rehearse: bool = False
+    accept_loss: bool = False
     key: str = Field(default="", max_length=64)
 
 
@@ -43,11 +45,8 @@ async def show_guest_patch(visit: AsVisit, guest_id: str, choice: Annotated[Choi
         # With all that the form can add, so that each suspect has its box before anything is ticked.
         widest = await _plan(visit, guest, Choice(images=True, updaters=True, security_only=choice.security_only))
         held = widest.held_suspects()
-        suspects = widest.suspects()
-        left_out = {_pattern(name): f"{label}, a suspect of a failed patch" for name, label in suspects.items()}
-        named = [name for name in choice.exclude if name not in left_out and name not in map(_pattern, held)]
-        left_out |= {name: name for name in named}
-        plan = await _plan(visit, guest, choice.model_copy(update={"exclude": list(left_out)}))
+        left_out = [name for name in choice.exclude if name not in map(_pattern, held)]
+        plan = await _plan(visit, guest, choice.model_copy(update={"exclude": left_out}))
     except ValidationFailed as error:
         obstacle = rollout_plan.left_out_reason(error)
         return visit.render("guest_patch.html", guest=guest, plan=None, choice=choice, obstacle=obstacle)
@@ -65,6 +64,7 @@ async def show_guest_patch(visit: AsVisit, guest_id: str, choice: Annotated[Choi
         "choice": choice,
         "left_out": left_out,
         "held": held,
+        "needs_repair": failure_history.of(status).damage is not None,
     }
     return visit.render("guest_patch.html", guest=guest, plan=plan, described=described, warnings=warnings, **form)
 
@@ -106,4 +106,4 @@ def _request(guest: Guest, choice: Choice) -> rollout_api.RolloutOrder:
     policy |= {"update_images": choice.images, "run_updaters": choice.updaters}
     policy["accept_outside_data"] = choice.accept if choice.images or choice.updaters else []
     request = careful.by_hand([name], select, policy, reboots=True)
-    return parse(rollout_api.RolloutOrder, request | {"team_id": guest.team_id})
+    return parse(rollout_api.RolloutOrder, request | {"team_id": guest.team_id, "accept_loss": choice.accept_loss})

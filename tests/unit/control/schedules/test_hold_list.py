@@ -13,7 +13,7 @@ from fastapi.testclient import TestClient
 from sqlalchemy import delete
 from typer.testing import CliRunner, Result
 
-from nanny_ops.cli.operator.patching import hold, patch, patch_now, suspect_prompt
+from nanny_ops.cli.operator.patching import hold, patch, patch_now
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store
@@ -94,18 +94,18 @@ def test_every_view_names_the_version_that_a_schedule_holds(
     fleet.post(HOLDS, json={"package": "libxml", "reason": "Vendor."}).raise_for_status()
     for page in ("/console/holds", page_of(fleet, "shop")):
         text = words_of(console.get(page))
-        assert "cart 2 It is suspected of having broken shop. For shop, by schedule web, until there is a newer" in text
+        assert "cart 2 It is suspected of having broken shop. For shop, by nanny-ops, until there is a newer" in text
         assert f"libxml Vendor. For the whole team, by {EMAIL}, until it is released" in text
         assert "Proposed holds" not in text
     assert "cart" not in words_of(console.get(page_of(fleet, "wiki")))
-    assert re.search(r"cart 2 +shop +schedule web +when there is a newer version", cli("hold", "list").stdout)
+    assert re.search(r"cart 2 +shop +nanny-ops +when there is a newer version", cli("hold", "list").stdout)
     why = {row["name"]: row["why"] for row in fleet.get("/api/upkeep").json()["items"]}
-    assert why["shop"].startswith(f"Held back: cart 2 by schedule web, libxml by {EMAIL}.")
+    assert why["shop"].startswith(f"Held back: cart 2 by nanny-ops, libxml by {EMAIL}.")
     assert why["wiki"] == ""
     assert fleet.get(f"{HOLDS}/proposals?suspects=false").json()["total"] == 0
     assert fleet.get(f"{HOLDS}/proposals").json()["total"] == 1
     rows = fleet.post("/api/tools/held_packages", json={"targets": ["shop"]}).json()["rows"]
-    assert [(row["package"], row["by"]) for row in rows] == [("cart", "schedule web"), ("libxml", EMAIL)]
+    assert [(row["package"], row["by"]) for row in rows] == [("cart", "nanny-ops"), ("libxml", EMAIL)]
     assert rows[0]["release"] == f"nanny-ops hold remove {suspects(fleet)[0]['id']}"
 
 
@@ -122,7 +122,7 @@ def test_a_program_that_lists_holds_and_removes_each_releases_no_suspect(
         ([""], 2),
         ([], 2),
     ]
-    assert "cart 2 is still held for shop by schedule web" in cli("hold", "remove", "cart").stderr
+    assert "cart 2 is still held for shop by nanny-ops" in cli("hold", "remove", "cart").stderr
     assert len(suspects(fleet)) == 1
 
 
@@ -179,46 +179,21 @@ def test_a_release_gives_a_guest_that_was_given_up_one_more_try() -> None:
     assert before.releasing([("other", "1")]) == before
 
 
-def test_without_a_schedule_nothing_is_held_and_a_hold_is_proposed(
-    sim: PackagedFleet, fleet: TestClient, console: TestClient
-) -> None:
+def test_without_a_schedule_the_suspect_is_held_too(sim: PackagedFleet, fleet: TestClient, console: TestClient) -> None:
     sim.check()
     form = page_of(fleet, "shop") + "/patch"
     waiting = submit(console, form, form)
     sim.run(900)
-    assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 1)
+    assert [item["package"] for item in suspects(fleet)] == ["cart"]
     (link,) = re.findall(r'href="([^"]+)">\s*Install the 2 other updates', console.get(str(waiting.url)).text)
     for path in (html.unescape(link), form):
         shown = console.get(path)
-        assert 'name="exclude" value="cart" checked' in shown.text
+        assert 'name="include_held" value="cart"' in shown.text
         assert "It would get what was rolled back" not in shown.text
-    submit(console, form, form, exclude="cart")
+    submit(console, form, form)
     sim.run(1800)
     assert sim.pending()["shop"] == ["cart"]
     assert "other updates" not in console.get(str(waiting.url)).text
-
-
-@pytest.mark.parametrize(
-    ("is_attended", "options", "typed", "rollbacks"),
-    [(True, [], "\ny\n", 1), (True, [], "n\ny\n", 2), (True, ["--yes"], "", 2), (False, [], "y\n", 2)],
-)
-def test_only_a_person_at_a_terminal_is_asked_to_leave_out_a_suspect_that_is_not_held(
-    sim: PackagedFleet,
-    cli: Cli,
-    monkeypatch: pytest.MonkeyPatch,
-    is_attended: bool,
-    options: list[str],
-    typed: str,
-    rollbacks: int,
-) -> None:
-    cli("patch", "shop", "--no-wait", "--yes")
-    sim.run(900)
-    monkeypatch.setattr(suspect_prompt, "is_attended", lambda: is_attended)
-    done = cli("patch", "shop", "--no-wait", *options, typed=typed)
-    assert done.exit_code == 0, (done.output, done.exception)
-    assert ("cart 2 is suspected of a failed patch. Leave it out?" in done.output) == (is_attended and not options)
-    sim.run(1800)
-    assert len(sim.guests["shop"].rollbacks) == rollbacks
 
 
 def test_a_patch_by_hand_leaves_what_is_held_unless_it_is_named(held: PackagedFleet, cli: Cli) -> None:
@@ -249,10 +224,12 @@ def test_a_patch_by_hand_installs_a_newer_version_that_no_check_has_seen(held: P
         ("/api/rollouts", {"policy": {"mode": "apply"}, "select": {"names": ["shop"]}}),
     ],
 )
-def test_no_request_installs_what_is_held(
+@pytest.mark.safeguard
+def test_no_request_installs_a_suspect_after_its_schedule_is_removed(
     held: PackagedFleet, fleet: TestClient, path: str, body: dict[str, Any]
 ) -> None:
     before = len(held.guests["shop"].restarts)
+    held.call(schedule_service.remove, "web")
     fleet.post(path, json=body).raise_for_status()
     held.run(1800)
     assert len(held.guests["shop"].rollbacks) == 1
@@ -261,6 +238,7 @@ def test_no_request_installs_what_is_held(
 
 
 @pytest.mark.parametrize("only", [["cart"], ["libssl", "cart"]])
+@pytest.mark.safeguard
 def test_a_patch_that_names_a_held_suspect_is_refused(held: PackagedFleet, fleet: TestClient, only: list[str]) -> None:
     terms, select = {"mode": "apply", "only": only}, {"names": ["shop"]}
     order = {"agent_id": "pve1", "vmid": 100, **terms}
@@ -321,7 +299,6 @@ def test_a_schedule_of_security_fixes_says_nothing_of_another_suspect(
     shown = sim.show()
     warnings = sim.database.read_now(lambda tx: schedule_forecast.of_schedule(tx, shown, sim.now))
     assert "cart" not in " ".join(warnings)
-    assert suspects(fleet) == []
 
 
 def test_the_cause_of_a_rollback_is_the_stored_one(held: PackagedFleet, fleet: TestClient) -> None:

@@ -1,0 +1,116 @@
+"""The suspects of a team, and which of them each target leaves. Patches, plans, reports and the list of holds ask here.
+
+A target leaves its own suspects, and the versions that an admin has undone on it. The other targets leave a version
+that is blamed, or is in doubt on two targets, unless some target runs it well. A newer version is never held back.
+That depends on no schedule, and goes on after the guest on which a suspect was found is destroyed.
+"""
+
+from collections.abc import Collection, Iterable
+from datetime import datetime
+from functools import cached_property
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.installed import CHECK_DUE
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history, held_versions
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.patching.updater import UNKNOWN_VERSION
+from nanny_ops.control.updaters import status as application_status
+from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.package_name import is_for_package_manager
+from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.updater import as_package, is_application
+
+
+class Suspects:
+    """The failure histories of a team, and what follows from them for each target."""
+
+    def __init__(self, tx: Tx, team_id: str, included: Collection[str]) -> None:
+        """Read them; that is one query for a team without any."""
+        self._tx = tx
+        self._team_id = team_id
+        self._included = included
+        self.histories = failure_history.of_team(tx, team_id)
+        #: Each suspect, with the histories of the targets that speak against it.
+        self.versions: dict[Version, list[FailureHistory]] = {}
+        for history in self.histories.values():
+            for version in history.suspects:
+                self.versions.setdefault(version, []).append(history)
+        shared = {version for version, found in self.versions.items() if len(found) > 1 or found[0].blames(version)}
+        self._shared = shared - failure_history.proven(tx, team_id, shared) if shared else shared
+        #: When a version has last become a suspect for all; an older check may not know that version.
+        self.since = max(map(self._found_at, self._shared), default=EPOCH)
+
+    @classmethod
+    def of_team(cls, tx: Tx, team_id: str, included: Collection[str] = ()) -> "Suspects":
+        """Return the suspects of a team; the patterns ``included`` are held back nowhere."""
+        return tx.found(("suspects", team_id, *included), lambda: cls(tx, team_id, included))
+
+    def of(self, place: Place) -> FailureHistory:
+        """Return the failure history of a target; an empty one if it has none."""
+        return self.histories.get(place) or FailureHistory()
+
+    def on(self, place: Place, versions: Iterable[Version]) -> list[Version]:
+        """Return those of the versions that a target leaves."""
+        own = self.of(place)
+        held = set(own.held) | self._shared.difference(own.search.pool)  # its own search decides on its pool
+        return [version for version in versions if version in held and not first_match(version[0], self._included)]
+
+    def charge(self, place: Place, version: Version) -> str:
+        """Return the predicate of a sentence on why a target leaves a version."""
+        own = self.of(place)
+        return held_versions.charge(version, [own] if version in own.held else self.versions[version])
+
+    def packages(self, place: Place) -> list[Version]:
+        """Return the pending updates of packages that a target leaves."""
+        return self.on(place, sorted({(row.name, row.candidate) for row in self._pending.get(place, ())}))
+
+    def unchecked(self, place: Place, found_after: datetime) -> list[Version]:
+        """Return the suspects that may be pending on a target, although its last check has not listed their packages.
+
+        These are the new ones of other targets, and its own ones after a rollback or a restore.
+        """
+        own = self.of(place)
+        if self.since <= found_after and not own.held:
+            return []
+        status = patch_status_store.find(self._tx, *place)
+        after = max(found_after, (status and status.looked_at) or EPOCH)
+        found = [one for one in sorted(self._shared.difference(own.suspects)) if self._found_at(one) > after]
+        if status is not None and (status.tried_at is None or status.body.get(CHECK_DUE)):
+            found += own.held
+        listed = {row.name for row in self._pending.get(place, ())}
+        return self.on(place, [one for one in found if is_for_package_manager(one[0]) and one[0] not in listed])
+
+    def images(self, place: Place) -> list[Version]:
+        """Return the digests that a target leaves, whether or not it has such an image."""
+        return self.on(place, sorted(version for version in self.versions if is_image(version[0])))
+
+    def applications(self, place: Place) -> list[Version]:
+        """Return the suspects that the updaters of a guest would install, or may.
+
+        An updater cannot be told a version. So it is not started while the newest release is a suspect. While the
+        newest is unknown, it may be the suspect still, and only the guest that was broken goes without it.
+        """
+        if not any(is_application(name) for name, _ in self.versions):
+            return []
+        own = self.on(place, self.of(place).held)
+        found: list[Version] = []
+        for item in application_status.of(patch_status_store.find(self._tx, *place)):
+            name = as_package(item.updater.name)
+            if item.status.state == "pending":
+                found += self.on(place, [(name, item.status.newest)])
+                found += [version for version in own if version == (name, UNKNOWN_VERSION)]
+            elif item.status.may_have_update:
+                found += [version for version in own if version[0] == name]
+        return found
+
+    def _found_at(self, version: Version) -> datetime:
+        return max(history.found_at(version) for history in self.versions[version])
+
+    @cached_property
+    def _pending(self) -> dict[Place, list[package_store.Package]]:
+        return package_store.pending_named(self._tx, self._team_id, {name for name, _ in self.versions})

@@ -1,0 +1,183 @@
+"""Notice that an admin has taken a target back behind a patch that had passed, and hold that patch's versions.
+
+The sign is that a version which a patch has installed is pending again. Every agent reports that, after a rollback in
+Proxmox VE, the restore of a backup, or a downgrade by hand. No check has seen the harm, so no try could find the guilty
+version, and all of them are held.
+
+Only the last patch and those of the last two weeks count. A backup that is months old also undoes updates with which
+the target has long worked; to hold those would keep most of its security fixes away.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import image, package, status_update, updater
+from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.package_name import is_for_package_manager
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.text.clock import EPOCH
+
+#: The key in the body of a patch status.
+KEY = "recent_patches"
+RECENT = timedelta(days=14)
+#: Patches that are kept of a target, and packages that an event names.
+MAX_PATCHES = 20
+NAMED = 30
+
+
+@dataclass(frozen=True)
+class RecentPatch:
+    """A patch that has installed something; its order has the versions."""
+
+    order_id: str
+    ended_at: datetime
+    #: Versions that say nothing by being pending: that was noticed before, or was so at once, as in a second project.
+    ignored: list[Version] = field(default_factory=list)
+
+
+def may_be_undone(status: Upkeep | None) -> bool:
+    """Return whether a target has had a patch, so that only a check can tell whether it still has those versions."""
+    return status is not None and bool(status.body.get(KEY))
+
+
+def presumed(tx: Tx, place: Place, now: datetime) -> list[Version]:
+    """Return the versions that a guest may have lost by a rollback or restore that Proxmox VE lists, until its check.
+
+    To leave them costs nothing if the guest still has them.
+    """
+    status = patch_status_store.find(tx, *place)
+    if status is None or not may_be_undone(status) or not (vmid := target_key.parse(status.target).vmid):
+        return []
+    guest = proxmox_store.known_guest(tx, status.scope, int(vmid))
+    if guest is None or guest.set_back_at is None or guest.set_back_at <= (status.looked_at or EPOCH):
+        return []
+    patches = [patch for patch in _recent(status, now) if patch.ended_at <= guest.set_back_at]
+    versions = _versions([one for patch in patches for one in _unnoticed(tx, status, patch)])
+    newer = package_store.pending_named(tx, status.team_id, {name for name, _ in versions}).get(place, [])
+    replaced = {row.name for row in newer}
+    return sorted(one for one in versions if is_for_package_manager(one[0]) and one[0] not in replaced)
+
+
+def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
+    """Compare what a check or a patch has stored about its target with the recent patches, and add it to those."""
+    has_installed = order.spec.mode == "apply" and order.outcome in (Outcome.OK, Outcome.PARTIAL)
+    if patch_upgrade.is_upgrade(order):
+        if has_installed:  # the new release has versions of its own
+            _store(tx, order, [])
+        return
+    status = _status(tx, order)
+    patches = _recent(status, now)
+    if not (patches or has_installed):
+        return
+    spec = order.request_as(PatchSpec)
+    pending = _pending(tx, order)
+    installed = _versions(_changes(tx, order.id)) if has_installed else set()
+    unasked = {version for version in installed if not first_match(version[0], spec.include_held)}
+    undone: list[PackageChange] = []
+    for number, patch in enumerate(patches):
+        # A result that comes late has seen the target before that patch.
+        if (pending or unasked) and patch.ended_at <= (order.started_at or now):
+            gone = [one for one in _unnoticed(tx, status, patch) if (one.name, one.version) in pending | unasked]
+            patches[number] = replace(patch, ignored=[*patch.ignored, *sorted(_versions(gone))])
+            undone += gone
+    if installed and not spec.script_id:  # the list of an own script need not have real versions
+        patches.append(RecentPatch(order.id, order.finished_at or now, sorted(installed & pending)))
+    _store(tx, order, patches)
+    _hold(tx, order, [one for one in undone if (one.name, one.version) not in installed], now)
+    _announce(tx, order, [one for one in undone if (one.name, one.version) in installed], now, is_held=False)
+
+
+def after_rollback(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: datetime) -> None:
+    """Hold at once what an admin's order has undone. The rollback by a rollout has its suspects, and holds no more."""
+    status = _status(tx, rollback)
+    patches = _recent(status, now)
+    _store(tx, rollback, [patch for patch in patches if patch.ended_at < snapshot_at])
+    if rollback.parent_id is not None:
+        return
+    undone = [one for patch in patches if patch.ended_at >= snapshot_at for one in _unnoticed(tx, status, patch)]
+    package.remember_undone(tx, rollback, [one for one in undone if is_for_package_manager(one.name)], now)
+    _hold(tx, rollback, undone, now)
+
+
+def _unnoticed(tx: Tx, status: Upkeep | None, patch: RecentPatch) -> list[PackageChange]:
+    """Return the changes of a patch whose loss would be news.
+
+    A patch that a check has found harmful has none: its rollback was advised, and its own suspects are held.
+    """
+    if patch.order_id in failure_history.of(status).harmful_patches:
+        return []
+    ignored = set(patch.ignored)
+    return [one for one in _changes(tx, patch.order_id) if (one.name, one.version) not in ignored]
+
+
+def _hold(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
+    if changes:
+        failure_history.record_undone(tx, order, _versions(changes), now)
+        _announce(tx, order, changes, now, is_held=True)
+
+
+def _announce(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime, *, is_held: bool) -> None:
+    if not changes:
+        return
+    scope, _ = status_update.place(tx, order)
+    rated = {row.name for row in package_store.pending_of(tx, order.agent_id, order.target) if row.security}
+    fixes = sorted({one.name for one in changes if one.security or one.name in rated})
+    versions = sorted(_versions(changes))
+    detail = {
+        "held": is_held,
+        "count": len(versions),
+        "packages": [" ".join(version) for version in versions[:NAMED]],
+        "fixes": len(fixes),
+        "security": fixes[:NAMED],
+    }
+    names = proxmox_store.cluster_names(tx, {scope})
+    where = fleet_events.Place(order.team_id, scope, scope if names else None, names.get(scope, ""))
+    name = failure_history.name_of(tx, order)
+    event = fleet_events.Change("updates.undone", order.target.replace(":", "/"), name=name, detail=detail)
+    fleet_events.emit(tx, where, [event], now)
+
+
+def _pending(tx: Tx, order: StoredOrder) -> set[Version]:
+    status = _status(tx, order)
+    packages = {(row.name, row.candidate) for row in package_store.pending_of(tx, order.agent_id, order.target)}
+    return packages | image.offered(tx, status) | updater.offered(status)
+
+
+def _changes(tx: Tx, order_id: str) -> list[PackageChange]:
+    return [one for one in failure_history.changes_of(tx, order_id) if one.version and one.action not in package.GONE]
+
+
+def _versions(changes: Collection[PackageChange]) -> set[Version]:
+    return {(one.name, one.version) for one in changes}
+
+
+def _status(tx: Tx, order: StoredOrder) -> Upkeep | None:
+    return patch_status_store.find(tx, *status_update.place(tx, order))
+
+
+def _recent(status: Upkeep | None, now: datetime) -> list[RecentPatch]:
+    patches = msgspec.convert((status and status.body.get(KEY)) or [], list[RecentPatch])
+    return [patch for patch in patches if patch.ended_at > now - RECENT] or patches[-1:]
+
+
+def _store(tx: Tx, order: StoredOrder, patches: Sequence[RecentPatch]) -> None:
+    status = _status(tx, order)
+    stored = msgspec.json.decode(msgspec.json.encode(patches[-MAX_PATCHES:]))
+    if status is not None and stored != status.body.get(KEY, []):
+        patch_status_store.put(tx, replace(status, body={**status.body, KEY: stored}))

@@ -1,0 +1,116 @@
+"""An admin's own rollback of a patch that had passed keeps its versions away from that guest."""
+
+from datetime import datetime
+
+import pytest
+
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import event_text, rule
+from nanny_ops.control.schedules import hold_list
+from nanny_ops.protocol.logic import careful
+from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.simulated_fleet import TEAM
+from tests.unit.control.schedules.site import DAY, HOUR
+
+pytestmark = pytest.mark.safeguard
+BOTH = ["app", "libssl"]
+
+
+@pytest.fixture
+def fleet(database: Database, now: datetime) -> PackagedFleet:
+    """A night has given version 2 of app and libssl to wiki; git was stopped then."""
+    made = PackagedFleet(database, now, {"wiki": [*BOTH, "vim"], "git": BOTH})
+    made.publish(*BOTH)
+    made.report("git", status="stopped")
+    made.schedule()
+    made.run(6 * HOUR)
+    made.report("git", status="running")
+    assert made.pending() == {"git": BOTH}
+    return made
+
+
+def go_back(fleet: PackagedFleet, *packages: str) -> None:
+    fleet.guests["wiki"].has |= dict.fromkeys(packages, 1)
+
+
+def warnings(fleet: PackagedFleet) -> list[str]:
+    def read(tx: Tx) -> list[event_text.Text]:
+        records = [event.payload["record"] for event in event_store.after(tx, 0, 1000, fleet_events.subject(TEAM))]
+        found = [one for one in records if one["kind"] == "updates.undone" and rule.severity(one) == "warning"]
+        return [event_text.describe(tx, TEAM, record) for record in found]
+
+    return [" ".join([text.title, *text.lines]) for text in fleet.database.read_now(read)]
+
+
+def test_without_a_check_in_between_the_next_night_leaves_the_versions_on_that_guest_only(fleet: PackagedFleet) -> None:
+    go_back(fleet, *BOTH)
+    for _ in range(2):
+        fleet.publish("vim")
+        fleet.run(7 * DAY)
+        assert fleet.pending() == {"wiki": BOTH}
+        assert fleet.last_report().severity == "warning"
+        assert "An admin has rolled back app 2, libssl 2." in fleet.morning_report()
+        assert "Security fixes among them: libssl." in fleet.morning_report()
+    (warning,) = warnings(fleet)
+    assert warning.startswith("wiki: 2 updates held back after your rollback")
+    assert "Security fixes among them: libssl." in warning
+    assert warning.endswith("nanny-ops patch 100 --include-held '*'")
+
+
+def test_a_hold_without_a_security_fix_raises_no_alarm_and_ends_with_a_newer_version(fleet: PackagedFleet) -> None:
+    go_back(fleet, "app")
+    fleet.run(7 * DAY)
+    assert (fleet.pending(), fleet.last_report().severity) == ({"wiki": ["app"]}, "success")
+    fleet.publish("app")
+    fleet.run(7 * DAY)
+    assert (fleet.pending(), fleet.history("wiki").is_open) == ({}, False)
+
+
+def test_released_and_included_versions_are_installed_and_held_again_after_the_next_rollback(
+    fleet: PackagedFleet,
+) -> None:
+    go_back(fleet, *BOTH)
+    fleet.check()
+    fleet.call(hold_list.release, fleet.suspects()["libssl"].id)
+    fleet.run(7 * DAY)
+    assert fleet.pending() == {"wiki": ["app"]}
+    fleet.start(**careful.by_hand(["wiki"], {"names": ["wiki"]}, {"include_held": ["*"]}, reboots=False))
+    fleet.run(HOUR)
+    assert (fleet.pending(), len(warnings(fleet))) == ({}, 1)
+    go_back(fleet, *BOTH)
+    fleet.check()
+    assert (list(fleet.suspects()), len(warnings(fleet))) == (BOTH, 2)
+
+
+def test_an_old_backup_gets_the_updates_again_with_which_the_guest_has_long_worked(fleet: PackagedFleet) -> None:
+    fleet.run(14 * DAY)
+    fleet.publish("vim")
+    fleet.run(7 * DAY)
+    go_back(fleet, *BOTH, "vim")
+    fleet.run(7 * DAY)
+    assert fleet.pending() == {"wiki": ["vim"]}
+
+
+def test_an_ordered_rollback_holds_the_versions_before_any_check(fleet: PackagedFleet) -> None:
+    fleet.roll_back("wiki")
+    assert fleet.suspects()["app"].charge == "was rolled back by an admin on wiki"
+    fleet.order("wiki")
+    assert (fleet.pending()["wiki"], len(warnings(fleet))) == (BOTH, 1)
+
+
+def test_a_single_order_that_could_not_know_of_the_rollback_says_what_it_has_done(fleet: PackagedFleet) -> None:
+    go_back(fleet, "app")
+    fleet.order("wiki")
+    (warning,) = warnings(fleet)
+    assert warning.startswith("wiki: 1 update installed again after your rollback")
+
+
+@pytest.mark.parametrize("undone", [[], ["app"]])
+def test_a_single_order_heeds_a_rollback_that_proxmox_ve_has_listed(fleet: PackagedFleet, undone: list[str]) -> None:
+    go_back(fleet, *undone)
+    fleet.report("wiki", set_back_at=fleet.now)
+    fleet.publish("vim")
+    fleet.order("wiki")
+    assert fleet.pending().get("wiki", []) == list(fleet.suspects()) == undone
