@@ -247,7 +247,9 @@ def _patch(guest: Guest, trial: Trial) -> None:
     guest.site.await_report(guest.vmid)
     guest.must("just_before")
     began = time.monotonic()
-    trial.exit_code, trial.answer = _ask(guest, str(guest.vmid), "--yes", *guest.scenario.options)
+    # The scenarios share a team, and the suspect of one must not be kept from another.
+    words = (str(guest.vmid), "--yes", "--include-held", "*", *guest.scenario.options)
+    trial.exit_code, trial.answer = _ask(guest, *words)
     trial.seconds = time.monotonic() - began
     trial.note = f"{trial.answer['outcome']}, {trial.level}: {trial.answer['reason']}"
     _read_orders(guest, trial)

@@ -243,7 +243,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
         """Add the packages that are excluded now, and the decision on a wait for a repair."""
         spec = order.request_as(PatchSpec)
-        return replace(answer, exclude=spec.excluded, repair_decision=spec.repair_decision)
+        return replace(answer, exclude=spec.excluded_on_node, repair_decision=spec.repair_decision)
 
     def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
         """Give a later check the state before its patch."""

@@ -123,7 +123,7 @@ def test_a_good_patch_reaches_the_original_with_the_version_of_the_clone_and_can
 
 def test_no_clone_is_left_when_agent_and_job_are_killed_while_it_runs(site: Site) -> None:
     guest, agent, lab = offer(site, GOOD), site.post.agent, site.lab
-    before, order = state(guest), site.order(rehearse=True)
+    before, order = state(guest), site.order(rehearse=True, include_held=[PACKAGE])
     until(lambda: any(lab.power.container(vmid).pid() for vmid in clones(lab)), "the clone runs", seconds=PATCH)
     agent.kill()
     for pid in keepers(agent.state_dir / "jobs" / order["id"]):

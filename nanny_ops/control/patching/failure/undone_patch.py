@@ -91,8 +91,9 @@ def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     unasked = {version for version in installed if not first_match(version[0], spec.include_held)}
     undone: list[PackageChange] = []
     for number, patch in enumerate(patches):
-        # A result that comes late has seen the target before that patch.
-        if (pending or unasked) and patch.ended_at <= (order.started_at or now):
+        # A result that comes late has seen the target before that patch, and its own health check may yet fail it.
+        is_later = patch.ended_at <= (order.started_at or now) and spec.verifies != patch.order_id
+        if is_later and (pending or unasked):
             gone = [one for one in _unnoticed(tx, status, patch) if (one.name, one.version) in pending | unasked]
             patches[number] = replace(patch, ignored=[*patch.ignored, *sorted(_versions(gone))])
             undone += gone
