@@ -28,7 +28,7 @@ from nanny_ops.control.rollouts import after_failure, window
 from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run
-from nanny_ops.control.rollouts.store import availability_store, rollout_store
+from nanny_ops.control.rollouts.store import rollout_store, wait_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.errors import Conflict
@@ -87,7 +87,7 @@ def wait_reason(run: Run, target: Target, machine: Candidate) -> str:
     is_rehearsed = target.step == "patch" and run.request.policy.rehearse and run.request.policy.mode == "apply"
     if machine.agent is None or not (is_try or is_rehearsed):
         return ""
-    if availability_store.has_rehearsal(run.tx, machine.agent.id, only_tries=not is_try):
+    if wait_store.has_rehearsal(run.tx, machine.agent.id, only_tries=not is_try):
         return f"Another rehearsal is in progress on {machine.node}."
     return ""
 

@@ -6,7 +6,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.orders.store import wakeup_store
-from nanny_ops.control.rollouts.store import availability_store
+from nanny_ops.control.rollouts.store import wait_store
 
 
 def after_report(tx: Tx, agent: HostAgent, now: datetime) -> None:
@@ -14,7 +14,7 @@ def after_report(tx: Tx, agent: HostAgent, now: datetime) -> None:
 
     Mere polls wake nothing: a large fleet sends several a second, and each would cost a step.
     """
-    waiting = availability_store.rollouts_waiting_near(tx, agent.team_id, agent.id)
+    waiting = wait_store.rollouts_waiting_near(tx, agent.team_id, agent.id)
     if not waiting or not fresh_reading.was_asked(tx, agent.id, now):
         return
     for rollout_id in waiting:

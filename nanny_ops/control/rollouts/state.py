@@ -14,8 +14,8 @@ from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
-from nanny_ops.control.rollouts.store.availability_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts.store.rollout_store import Progress, ReasonCode, RingProgress
+from nanny_ops.control.rollouts.store.wait_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState

@@ -64,7 +64,7 @@ class Site(PackagedFleet):
 
     def batch(self, **fields: Any) -> PatchBatch:
         body = msgspec.convert({"order": careful.policy({}), "all": True, **fields}, BatchRequest)
-        planned = self.call(batches.plan, body, "")
+        planned = self.database.read_now(lambda tx: batches.plan(tx, PERSON, body, "", self.now))
         return self.database.write_now(lambda tx: batches.detail(tx, batches.place(tx, planned, self.now).batch))
 
     def maintain(self, state: str, seconds: int) -> None:
