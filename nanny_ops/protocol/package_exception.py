@@ -69,9 +69,9 @@ class PackageException:
     #: After it was added: a warning if it matches no known package; else empty.
     hint: str = ""
     team_id: str = ""
-    #: Set if schedules hold this one version back as the suspect of a failed patch; a user's hold is for all versions.
+    #: Set if this one version is held back as the suspect of a failed patch; a user's hold is for all versions.
     version: str = ""
-    #: For people: the user's address or the schedule's name, and the targets, tag or team.
+    #: For people: the user's address or ``nanny-ops``, and the targets, tag or team.
     held_by: str = ""
     applies_to: str = ""
     #: Whether a later run tries the suspect again by itself, to narrow down the cause.

@@ -40,7 +40,7 @@ class PatchTerms(PatchOptions):
     script_args: Annotated[str, MaxLen(4096)] = ""
     exclude: PackageNames = field(default_factory=list)
     only: PackageNames = field(default_factory=list)
-    #: Suspects of failed patches to install although a schedule holds them, by the names that the list of holds has.
+    #: Suspects of failed patches to install although they are held, by the names that the list of holds has.
     include_held: PackageNames = field(default_factory=list)
     security_only: bool = False
     #: Install just the updates that close these CVEs; of a selection, only the exposed targets get an order.

@@ -67,7 +67,7 @@ class Entry:
     is_left_alone: bool
     #: Whether it was rolled back, and a later patch has passed.
     is_patched_since: bool
-    #: The suspects that schedules hold on it, in words, unless the report has a section on those.
+    #: The suspects that are held on it, in words, unless the report has a section on those.
     suspects: str
 
     @property

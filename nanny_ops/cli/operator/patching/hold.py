@@ -197,12 +197,12 @@ def add(
 def list_exceptions(
     every: Annotated[bool, typer.Option("--all", help="Include ended holds.")] = False,
     suspects: Annotated[
-        bool, typer.Option("--suspects", help="With --json, include what schedules hold back, as the table does.")
+        bool, typer.Option("--suspects", help="With --json, include the suspects, as the table does.")
     ] = False,
     as_json: AsJson = False,
     limit: Limit = 500,
 ) -> None:
-    """List what you and the schedules hold back."""
+    """List your holds, and the suspects that are held back."""
     with connect() as client:
         # A program that lists the holds and removes each has never released a suspect.
         wanted = "true" if suspects or not as_json else ""
@@ -216,7 +216,7 @@ def list_exceptions(
 def proposals(as_json: AsJson = False, limit: Limit = 500) -> None:
     """List the versions that are suspected of a rollback, and not held yet."""
     with connect() as client:
-        # A program that adds each proposed hold also gets those that a schedule keeps for itself.
+        # A program that adds each proposed hold also gets those that are held as suspects.
         found = client.proposed_holds(limit, suspects="" if as_json else "false")
     show([asdict(proposal) for proposal in found], PROPOSAL_COLUMNS, as_json=as_json)
 
@@ -231,7 +231,7 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 
 @app.command("remove")
 def remove(exception: Key, where: Where = "") -> None:
-    """Release a hold, also one of a schedule; running orders keep it."""
+    """Release a hold, also a suspect; running orders keep it."""
     with connect() as client:
         *twins, ended = [client.remove_exception(key) for key in _hold_ids(client, exception, where)]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")

@@ -34,7 +34,7 @@ Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapsh
 
 
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
-INCLUDE_HELD_HELP = "Install this suspect although a schedule holds it; repeatable."
+INCLUDE_HELD_HELP = "Install this suspect although it is held; repeatable."
 IMAGES_HELP = "Also update the images of Docker Compose projects."
 UPDATERS_HELP = "Also run the updaters of applications, such as community-scripts' update."
 OUTSIDE_DATA_HELP = "Update this project or application despite data outside the snapshot; no rollback then."

@@ -63,7 +63,7 @@ async def list_package_exceptions(
     paging: Paging,
     active: Annotated[bool | None, Query(description="true: only those that count now")] = None,
     id_prefix: IdPrefix = "",
-    suspects: Annotated[bool, Query(description="true: first the versions that schedules hold back")] = False,
+    suspects: Annotated[bool, Query(description="true: first the suspects that are held back")] = False,
 ) -> Listed[PackageException]:
     """List exceptions, newest first, including ended ones."""
     now = control.clock()
@@ -80,7 +80,7 @@ async def list_proposed_holds(
     person: AsPerson,
     control: Control,
     paging: Paging,
-    suspects: Annotated[bool, Query(description="false: without the versions that schedules hold back")] = True,
+    suspects: Annotated[bool, Query(description="false: without the suspects that are held back")] = True,
 ) -> Listed[ProposedHold]:
     """List the versions that are suspected of a rollback within 30 days, still pending, and held by no user."""
     find = hold_proposal.find if suspects else hold_list.proposals
@@ -98,7 +98,7 @@ async def get_package_exception(exception_id: str, person: AsPerson, control: Co
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """End an exception, also for orders that have not started; running ones keep it. Needs the role operator.
 
-    The next run of a schedule installs a suspect that is released so; afterwards its id is not found.
+    The next patch installs a suspect that is released so; afterwards its id is not found.
     """
     now = control.clock()
     ended = await control.database.write(lambda tx: hold_list.release(tx, person, exception_id, now))

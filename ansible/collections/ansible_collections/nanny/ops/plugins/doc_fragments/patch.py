@@ -93,7 +93,7 @@ options:
     description: Also update the images of the Docker Compose projects in a guest.
     type: bool
   include_held:
-    description: Suspects of failed patches to install although a schedule holds them back.
+    description: Suspects of failed patches to install although they are held back.
     type: list
     elements: str
     version_added: 0.5.0

@@ -146,7 +146,7 @@ options:
     choices: [skip, halt, install]
   after_failure:
     description:
-      - With V(continue), versions that have broken a target are held back, targets that need repair are left out, and
+      - With V(continue), targets that need repair are left out, and
         the next run of a schedule replaces a rollout that failures have halted.
     type: str
     choices: [wait, continue]
