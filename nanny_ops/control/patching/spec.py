@@ -96,9 +96,10 @@ class PatchSpec(PatchOptions):
 
     def for_agent(self) -> dict[str, Any]:
         """Return the fields of :meth:`shown` as its agent gets them."""
+        fields = self.shown() | {"exclude": self.excluded_on_node}
         if (limits := self.snapshot_limits) is None:
-            return self.shown()
-        return self.shown() | {"snapshot_keep": limits.count, "snapshot_max_age_hours": limits.hours}
+            return fields
+        return fields | {"snapshot_keep": limits.count, "snapshot_max_age_hours": limits.hours}
 
     @property
     def excluded_on_node(self) -> list[str]:
