@@ -6,6 +6,7 @@ from datetime import tzinfo
 from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guests import notice
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
@@ -37,7 +38,6 @@ HAPPENED = {
     "control_plane.moved": "address changed",
     "exception.added": "hold added",
     "exception.removed": "hold removed",
-    "guest.notice": "check its patch settings",
     "guest.template": "guest became a template",
     "node.online": "node online again",
     "node.resting": "node paused after repeated failures",
@@ -175,6 +175,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
         return _undone(record)
     if detail.get("by_hand"):
         return _by_hand(tx, record, zone)
+    if kind == notice.KIND:
+        return Text(f"{_subject(record, '')}: {notice.TITLES[detail['verdict']]}", [detail["reason"]], _path(record))
     if kind == "cve.exposed":
         return _exposed(detail)
     if kind == "patch.waiting":

@@ -306,6 +306,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         outcome=order.outcome,
         reason=order.reason,
         target=order.target,
+        former_guest_id=order.guest_id or "",
         lxc_id=target_key.parse(order.target).lxc_id,
         vmid=str(order.vmid or ""),
         script_id=spec.node_script or order.script_id or "",
