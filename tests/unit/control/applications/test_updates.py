@@ -83,6 +83,17 @@ def test_a_minimum_age_without_asking_registries_updates_nothing_and_says_so(sit
 
 
 @pytest.mark.safeguard
+@pytest.mark.parametrize("name", ["app", "app:latest", APP])
+def test_a_hold_by_the_listed_name_leaves_an_image(site: Site, name: str) -> None:
+    site.check()
+    assert "matches no" not in hold(site, name)
+    assert f"Images left: {APP} on " in " ".join(plan_words.describe(plan_of(site)))
+    key = site.patch()
+    assert site.runs["db"] == ONE
+    assert codes(site.sim, key, "db") == []
+
+
+@pytest.mark.safeguard
 def test_a_hold_leaves_an_image_and_does_not_reach_the_script(site: Site) -> None:
     site.check()
     assert "matches no image" in hold(site, "image:other")

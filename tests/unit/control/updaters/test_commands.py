@@ -65,6 +65,25 @@ def test_an_order_that_runs_no_updater_names_the_application(site: Site, options
     assert "notes 1.0" in said
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize("in_advance", [False, True])
+def test_a_hold_by_the_listed_name_keeps_an_application_without_an_alarm(
+    site: Site, fleet: TestClient, in_advance: bool
+) -> None:
+    if not in_advance:
+        check(site)
+    assert ("the application notes" in words("nanny-ops hold add notes --reason r")) != in_advance
+    key = roll_out(site, UPDATERS)
+    assert site.started == []
+    assert site.sim.targets(key)["shop"].verdict.level == "success"
+    assert "Patch of shop" not in fleet.get("/api/overview").text
+    run("nanny-ops hold remove notes")
+    run("nanny-ops patch shop --updaters --yes --exclude notes")
+    assert site.started == []
+    roll_out(site, UPDATERS)
+    assert site.runs == {"shop": "1.1"}
+
+
 def test_the_report_names_an_application_once(site: Site) -> None:
     unasked = run(f"nanny-ops report {roll_out(site, {'mode': 'apply'})}")
     assert "not checked for updates: notes 1.0 on shop" in unasked
