@@ -26,6 +26,8 @@ from nanny_ops.protocol.text.times import parse
 from tests.fakes.control_plane import NOON, SCRIPT, FakeControlPlane, make_context, patch_record, refuse
 from tests.fakes.machine_client import FakeMachineClient, result
 
+pytestmark = pytest.mark.safeguard
+
 
 class FreeDesk:
     """Nobody cancels, everybody wants it."""
@@ -447,3 +449,27 @@ def test_a_release_upgrade_is_refused_outside_its_permission(
 ) -> None:
     bench.policy = policy
     assert bench.refusal(**UPGRADE | values) is Outcome.REFUSED
+
+
+def test_the_job_gets_the_terms_that_forbid_a_rollback_or_a_removal(bench: Bench) -> None:
+    terms = {"protect": "require-backup", "rollback": "never", "keep_backups": True, "backup_max_age_hours": 2}
+    bench.run(mode="apply", snapshot_keep=5, snapshot_max_age_hours=500, **terms)
+    plan = bench.machine.started[0].plan
+    assert {name: getattr(plan, name) for name in terms} == terms
+    assert (plan.keep_snapshots, plan.keep_snapshot_hours, plan.start_stopped) == (5, 500, False)
+
+
+@pytest.mark.parametrize("terms", [{"mode": "apply"}, {"mode": "dry-run", "update_images": True, "run_updaters": True}])
+def test_applications_are_only_listed_unless_a_patch_asks_for_more(bench: Bench, terms: dict[str, Any]) -> None:
+    bench.run(images={"update": True}, updaters={"run": True}, lxc_id="lxc-100", vmid="100", **terms)
+    job = bench.machine.started[0]
+    assert not job.images.update
+    assert not job.updaters.run
+
+
+def test_holds_that_come_with_the_start_reach_images_and_updaters(bench: Bench) -> None:
+    bench.session.amended = {"exclude": ["image:nginx", "app:wiki"]}
+    bench.run(mode="apply", images={}, updaters={}, lxc_id="lxc-100", vmid="100")
+    job = bench.machine.started[0]
+    assert job.images.held == ["image:nginx"]
+    assert job.updaters.held == ["app:wiki"]

@@ -24,6 +24,8 @@ from nanny_ops.protocol.text import clock
 from tests.fakes.simulated_pve import NODES, Direct, SimulatedPve
 from tests.unit.lab.pve.pretended import ADMIN
 
+pytestmark = pytest.mark.safeguard
+
 VMID, ADDRESS, LIMIT = 101, "192.0.2.50", 900
 
 
@@ -405,3 +407,31 @@ def test_a_machine_whose_agent_cannot_list_its_addresses_is_rebooted(
     get = rig.api.get
     monkeypatch.setattr(rig.api, "get", lambda path, **how: failure if "interfaces" in path else get(path, **how))
     assert rig.reboot().end == StepEnd.DONE
+
+
+@pytest.mark.parametrize("obstacle", ["locked", "storage offline"])
+def test_a_silent_machine_is_not_blamed_while_its_node_hinders_it(tmp_path: Path, obstacle: str) -> None:
+    rig = Rig(tmp_path, "qemu")
+
+    def fall_silent() -> None:
+        rig.guest.behaviour.agent_answers = False
+        rig.api.report = lambda: {"netout": 0, "diskread": 0}
+
+    rig.once_down(fall_silent)
+    rig.meanwhile = lambda: rig.took > 100 and OBSTACLES[obstacle][0](rig)
+    assert rig.reboot(200).end == StepEnd.OUT_OF_SIGHT
+
+
+def test_a_machine_that_never_sent_a_packet_is_not_blamed_for_sending_none(tmp_path: Path) -> None:
+    rig = Rig(tmp_path, "qemu")
+    rig.api.report = lambda: {"netout": 0, "diskread": 0}
+    rig.once_down(lambda: setattr(rig.guest.behaviour, "agent_answers", False))
+    assert rig.reboot(200).end == StepEnd.AGENT_SILENT
+
+
+def test_a_guest_that_a_lock_keeps_from_its_start_is_not_blamed(tmp_path: Path) -> None:
+    rig = Rig(tmp_path)
+    rig.guest.behaviour.fails_on = set(NODES)
+    rig.meanwhile = lambda: rig.pve.done("vzstart") and rig.pve.state.update(VMID, lock="backup")
+    assert rig.reboot(300).end == StepEnd.OUT_OF_SIGHT
+    assert len(rig.pve.done("vzstart")) == 1

@@ -11,7 +11,9 @@ import pytest
 
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure import ending
+from nanny_ops.machine.procedure import ending, script_record
+from nanny_ops.machine.procedure.applications.update import RECREATE
+from nanny_ops.machine.procedure.job_facts import UpdaterRun
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.workflow import repair_options
 from nanny_ops.machine.targets.script_run import RunResult
@@ -21,6 +23,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import INSTALLATION, ProbeResult, Protection, Suspect, Watch
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.updater import UpdaterResult
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import LIST, Play, ended, hook
 from tests.unit.machine.procedure.test_workflow import SNAPSHOT, go, outcomes
@@ -290,3 +293,18 @@ def test_a_move_voids_only_a_watch_that_has_not_passed(tmp_path: Path, running: 
     play = Play(tmp_path, replace(SNAPSHOT, probes=[Probe(kind="services")]))
     after_the_script(play, running=running, ha="migrate")
     assert go(play)[1].end == end
+
+
+@pytest.mark.parametrize("doubt", ["", "packages", "updater", "services", "failure", "images", "hook", "reboot"])
+def test_idle_updaters_make_a_snapshot_needless_only_without_any_doubt(tmp_path: Path, doubt: str) -> None:
+    context = Play(tmp_path, Plan(hooks=[hook("post" if doubt == "hook" else "pre")])).context()
+    script_record.save(context, says(Outcome.OK if doubt == "packages" else Outcome.NOTHING_TO_DO)())
+    context.remember(
+        updater_runs=[UpdaterRun(result=UpdaterResult(name="wiki", has_run=True), is_idle=doubt != "updater")],
+        watch_after=Watch(result="unknown" if doubt == "services" else "healthy"),
+        reboot_follows=doubt == "reboot",
+    )
+    if doubt == "images":
+        context.journal.begin(RECREATE)
+    checked = RunResult(Outcome.UNHEALTHY if doubt == "failure" else Outcome.OK, "")
+    assert ending.of_idle_updaters(context, checked) is (None if doubt else StepEnd.NOTHING_TO_DO)

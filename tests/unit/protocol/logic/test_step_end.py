@@ -6,6 +6,8 @@ from nanny_ops.protocol.logic import order_end, step_end
 from nanny_ops.protocol.logic.step_end import TABLE, Change, Next, StepEnd
 from nanny_ops.protocol.patch_report import PatchReport, Step
 
+pytestmark = pytest.mark.safeguard
+
 AT_PREFLIGHT = PatchReport(steps=[Step(name="preflight", outcome="failed")])
 IN_SCRIPT = PatchReport(steps=[Step(name="preflight"), Step(name="script", outcome="failed")])
 
@@ -52,3 +54,8 @@ def test_the_end_of_a_patch(outcome: str, report: PatchReport, end: StepEnd) -> 
 )
 def test_a_guest_that_its_reboot_leaves_stopped(named: str, follows: Next) -> None:
     assert step_end.follows(order_end.of_reboot("target_stopped", "", named)) is follows
+
+
+def test_exactly_these_ends_roll_back() -> None:
+    ends = {end for end in StepEnd if step_end.follows(end) is Next.ROLL_BACK}
+    assert ends == {"unhealthy", "broken_and_moved", "did_not_start", "did_not_boot", "installation_stopped"}

@@ -6,10 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.procedure.applications import pull, update
+from nanny_ops.machine.procedure.applications import discovery, pull, recreation, update
 from nanny_ops.machine.procedure.applications.pull import Details
+from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.application import Applications, ImageDigest, ImagePlan, Project, Service
 from tests.unit.machine.procedure.stage import DF, Play, ended
 
 pytestmark = pytest.mark.safeguard
@@ -74,3 +75,43 @@ def test_images_are_updated_only_on_order_in_the_patch_of_a_guest(
     context = Play(tmp_path).context()
     context.job = replace(context.job, **{"images": ImagePlan(update=True)} | change)
     assert update.is_wanted(context) is is_wanted
+
+
+DIGEST, OTHER_DIGEST = "sha256:" + "2" * 64, "sha256:" + "3" * 64
+RUNNING = Details(id="old", created="2026-02-01T00:00:00Z", variables=["PG_MAJOR=16"])
+
+
+@pytest.mark.parametrize(
+    ("plan", "pulled", "why"),
+    [
+        ({}, {}, ""),
+        ({"held": ["image:postgres"]}, {}, "exception"),
+        ({"suspects": [ImageDigest(image="postgres:latest", digest=DIGEST)]}, {}, "suspect"),
+        ({"suspects": [ImageDigest(image="postgres:latest", digest=OTHER_DIGEST)]}, {}, "suspect"),
+        ({}, {"variables": ["PG_MAJOR=17"]}, "major_version"),
+        ({}, {"created": "2026-01-01T00:00:00Z"}, "newer_than_tested"),
+    ],
+    ids=["sound", "held", "suspect", "suspect under another index", "major version", "downgrade"],
+)
+def test_no_service_of_a_tag_gets_an_image_that_one_must_not_get(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, plan: dict, pulled: dict, why: str
+) -> None:
+    local = {"old": RUNNING, "bare": Details(id="bare")}
+    services = [Service(name=name, image="postgres:latest", image_id=name) for name in local]
+    found = discovery.Found(applications=Applications(projects=[Project(name="shop", services=services)]))
+    monkeypatch.setattr(discovery, "discover", lambda _: found)
+    monkeypatch.setattr(pull, "details", lambda *_: local)
+    monkeypatch.setattr(pull, "rooms", lambda *_: dict.fromkeys(local, 0))
+    monkeypatch.setattr(
+        pull, "pull", lambda *_: pull.Pulled(digest=DIGEST, details=replace(RUNNING, id="new", **pulled))
+    )
+    monkeypatch.setattr(
+        recreation.Planner,
+        "work_for",
+        lambda _, project, new: ProjectWork(project=project.name, updates=new, has_outside_data=False),
+    )
+    context = Play(tmp_path).context()
+    context.job = replace(context.job, images=ImagePlan(update=True, **plan))
+    update.pull_images(context)
+    assert [item.why for item in context.journal.facts.images_left] == ([why, why] if why else [])
+    assert len(context.journal.facts.image_work) == (0 if why else 1)
