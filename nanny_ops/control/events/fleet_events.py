@@ -109,7 +109,7 @@ KINDS: dict[str, str] = {
     "rollout.retried": "failed and missed targets are tried again",
     "rollout.aborting": "a rollout was aborted; its running orders finish",
     "rollout.ended": "a rollout has ended; outcome",
-    "batch.placed": "a batch of orders was placed; number of orders, number of excluded targets, and mode",
+    "batch.placed": "a batch of orders was placed; number of orders, number of targets left out, and mode",
     "batch.cancelled": "the open orders of a batch were cancelled; number of orders",
     "playbook.ordered": "a playbook run was ordered; playbook, and whether it is a check",
     "playbook.started": "a playbook run has started",

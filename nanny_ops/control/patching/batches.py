@@ -79,11 +79,7 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
     ):
         idempotency.require_same(earlier.request_digest)
         return Plan(earlier, repeated=True)
-    if not request.all and selection.is_empty(request.select):
-        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
-    patch_kind.check_arguments(request.order)
-    options.check(tx, request.order, "lxc:0", team_id)
-    order_service.parse_expiry(request.order.expires_at, now, order_service.MAX_EXPIRY)
+    _check(tx, team_id, request, now)
     chosen = selection.choose(
         tx,
         team_id,
@@ -235,6 +231,15 @@ def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) ->
         created_at=stamp(batch.created_at),
         cancelled_at=stamp_optional(batch.cancelled_at),
     )
+
+
+def _check(tx: Tx, team_id: str, request: BatchRequest, now: datetime) -> None:
+    """Raise ValidationFailed for a request that is invalid whatever its targets are."""
+    if not request.all and selection.is_empty(request.select):
+        raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
+    patch_kind.check_arguments(request.order)
+    options.check(tx, request.order, "lxc:0", team_id)
+    order_service.parse_expiry(request.order.expires_at, now, order_service.MAX_EXPIRY)
 
 
 def _orders(

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.assistant.tools import patching as assistant
+from nanny_ops.control.assistant.tools import patching
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.investigations.action import Approvals
 from nanny_ops.control.maintenance import kind as maintenance_kind
@@ -99,11 +99,11 @@ class Site(PackagedFleet):
 
     def by_assistant(self) -> list[str]:
         def propose_and_approve(tx: Tx) -> list[str]:
-            view = assistant.FleetView(tx, PERSON, Settings(), self.now)
-            proposal = assistant.patch_targets(view, assistant.Patch(targets=["app"]))
+            view = patching.FleetView(tx, PERSON, Settings(), self.now)
+            proposal = patching.patch_targets(view, patching.Patch(targets=["app"]))
             for action in proposal.actions:
                 if action.kind == "patch_apply":
-                    assistant._start_patch(view, action, "key")
+                    patching._start_patch(view, action, "key")
             return [proposal.summary]
 
         return self.database.write_now(propose_and_approve)
