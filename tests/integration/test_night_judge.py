@@ -1,15 +1,20 @@
 """The judge of the simulated nights can fail: each test takes a safeguard out of the product, and expects a verdict."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
 
+from nanny_ops.control.guests import identity
+from nanny_ops.control.guests.identity import Decision, Identity, Known
 from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.protocol.logic import careful, step_end
 from nanny_ops.protocol.logic.step_end import Next
+from tests.fakes.night.acts import Verb
 from tests.fakes.night.guest import Harm
 from tests.fakes.night.judge import PROMISE_1, Verdict
 from tests.fakes.night.scenario import Scenario
+from tests.integration.test_night_series import displaced
 from tests.integration.test_nights import change_row, played, verdicts
 
 HARMED = Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS})
@@ -40,3 +45,14 @@ def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.Mo
     monkeypatch.setattr(report_summary, "attention", lambda *_entries: [])
     found = [(finding.night, finding.verdict) for finding in played(scenario, next_night=True).broken]
     assert found == [(1, Verdict.DOWN_UNTOLD), (2, Verdict.DOWN_UNTOLD)]
+
+
+def test_a_product_that_knows_guests_only_by_their_vmids_breaks_promise_3(monkeypatch: pytest.MonkeyPatch) -> None:
+    def by_vmid(_signs: object, _tasks: object, known: Sequence[Known]) -> Decision:
+        same = tuple(guest.id for guest in known if guest.has_vmid)
+        return Decision(Identity.SAME if same else Identity.NEW, same)
+
+    monkeypatch.setattr(identity, "decide", by_vmid)
+    found = verdicts(played(displaced("wiki", Verb.HOLD)))
+    assert ("wiki", Verdict.WORD_LOST) in found
+    assert ("blog", Verdict.WORD_MISPLACED) in found

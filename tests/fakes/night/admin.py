@@ -134,6 +134,7 @@ class Admin:
         self._stop(guest)
         self._task(entry.node, "DELETE", f"{entry.kind}/{entry.vmid}", purge=1)
         guest.entry = replace(entry, conf=conf)  # the truth keeps its name
+        guest.news = ""
         del self.cluster.guests[entry.vmid]
 
     def _clone(self, source: Inside, act: Act) -> None:

@@ -13,7 +13,7 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.patching import hold_admin
-from nanny_ops.control.patching.api import exclusion as exclusion_routes
+from nanny_ops.control.patching.api import exclusion as exclusion_api
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.windows import window_service
@@ -45,7 +45,7 @@ class Commands:
         self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
-        exclusion = vars(exclusion_routes)["guest_exclusion"]  # 0.5.0 has that module in another package
+        exclusion = vars(exclusion_api)["guest_exclusion"]  # 0.5.0 has that module in another package
         self._call(exclusion.exclude, self._id_of(vmid), ExclusionRequest(reason="the vendor updates it"))
 
     def hold(self, vmid: int, package: str) -> None:

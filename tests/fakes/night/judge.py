@@ -197,7 +197,7 @@ class Morning:
             return Verdict.HALTED
         is_left_out = not self._installed(guest)
         for other in guest.lookalikes:
-            if (is_left_out and other.word.leaves_alone) or other.word.holds.issuperset(lacking):
+            if (is_left_out and other.word.leaves_alone) or _unwanted(other).issuperset(lacking):
                 return self._misplaced(guest)
         return Verdict.WORD_LOST if is_left_out and guest.word.is_selected else Verdict.NOT_UPDATED
 
@@ -212,7 +212,7 @@ class Morning:
             yield self._misplaced(guest), "it is not selected, and was patched"
         if guest.news and not mailbox.on_word(self.before_run, guest):
             yield Verdict.WORD_UNTOLD, guest.news
-        rejected = [name for name, version in guest.rejected.items() if guest.offered[name] == version]
+        rejected = _rejected(guest)
         if again := [name for name in rejected if name in installed]:
             yield Verdict.ROLLBACK_UNDONE, ", ".join(again)
         held = [name for name in rejected if name in guest.pending() and name not in guest.word.holds]
@@ -263,12 +263,8 @@ class Morning:
         return bool(broken) and (broken[0] is changed[0] or len(broken) > BUDGET)
 
     def _lacking(self, guest: Inside) -> list[str]:
-        """Return the updates that a guest lacks, except its holds, and versions that are harmful or were rejected."""
-        spared = set(guest.word.holds)
-        for other in self.cluster.everyone:
-            if other.has_met_harm:
-                spared.add(other.harmful)
-            spared |= {name for name, version in other.rejected.items() if guest.offered[name] == version}
+        """Return the updates that a guest lacks, except those that the admin keeps from it, and harmful ones."""
+        spared = _unwanted(guest) | {other.harmful for other in self.cluster.everyone if other.has_met_harm}
         return [name for name in guest.pending() if name not in spared]
 
     def _is_on_short_pool(self, guest: Inside) -> bool:
@@ -276,6 +272,15 @@ class Morning:
 
     def _rollback_would_save(self, guest: Inside) -> bool:
         return _has_harm(guest) and self.cluster.storage_of(guest).snapshots and not self._is_on_short_pool(guest)
+
+
+def _rejected(guest: Inside) -> list[str]:
+    """Return the packages whose newest version the admin has gone back from."""
+    return [name for name, version in guest.rejected.items() if guest.offered[name] == version]
+
+
+def _unwanted(guest: Inside) -> set[str]:
+    return {*guest.word.holds, *_rejected(guest)}
 
 
 def _has_harm(guest: Inside) -> bool:

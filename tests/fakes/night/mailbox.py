@@ -39,7 +39,7 @@ def alarm(mails: Sequence[Message], guest: Inside) -> str:
         elif mail.severity in ("warning", "failure"):
             for passage in _passages(mail):
                 title = passage.partition("\n")[0]
-                if names(title, guest):
+                if names(title, guest) and not title.startswith("No current backup"):  # true: there is no backup job
                     return f"mail {title}"
     return ""
 
