@@ -5,8 +5,11 @@ from itertools import pairwise
 
 import pytest
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import batches
+from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.reboot import RebootRequest
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import Guest
@@ -134,3 +137,42 @@ def test_a_warning_that_comes_up_before_the_start_is_stored(site: Site) -> None:
 def test_the_limits_of_a_schedule_do_not_concern_other_guests(site: Site) -> None:
     site.weekly(min_age_hours=48)
     assert site.order("other").spec.warnings == []
+
+
+def test_no_order_is_placed_for_a_guest_with_exactly_the_tag_no_patch(site: Site) -> None:
+    site.report("app", tags="no-patch")
+    site.report("other", tags="no-patching")
+    site.order("other")
+    site.order("pve1")
+    with pytest.raises(Conflict, match="no-patch"):
+        site.order("app")
+
+
+def test_no_order_is_placed_that_requires_the_snapshot_of_a_host(site: Site) -> None:
+    with pytest.raises(ValidationFailed, match="protect"):
+        site.order("pve1", protect="require-snapshot")
+
+
+def test_a_batch_patches_the_guest_of_the_control_plane_last(site: Site) -> None:
+    site.report("app", tags="nanny-ops")
+    site.batch()
+    site.run(200)
+    assert site.begun() == ["other", "app"]
+    assert site.jobs[1].start >= site.jobs[0].end
+
+
+@pytest.mark.parametrize("is_able", [True, False])
+def test_a_waiting_release_upgrade_begins_only_on_an_agent_that_knows_it(site: Site, is_able: bool) -> None:
+    site.by_release_upgrade()
+    if not is_able:
+        site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["patch"]))
+    site.run(1)
+    assert bool(site.begun()) is is_able
+
+
+def test_an_order_for_a_guest_that_no_inventory_has_yet_begins(site: Site) -> None:
+    key = site.order("app").id
+    site.by_vmid[999] = site.machines["app"]
+    site.database.write_now(lambda tx: order_store.change(tx, key, vmid=999, target="lxc:999"))
+    site.run(1)
+    assert site.jobs

@@ -63,6 +63,7 @@ def shown(site: Database, now: datetime, order: StoredOrder) -> list[str]:
     return site.read_now(lambda tx: patch_kind.KIND.to_detail(tx, row(site, order), now)).exclude
 
 
+@pytest.mark.safeguard
 @pytest.mark.rows("C1")
 def test_new_hold_applies_to_pending_orders_but_not_to_running_ones(site: Database, now: datetime) -> None:
     order = placed(site, now, exclude=["vim"])
@@ -77,6 +78,7 @@ def test_new_hold_applies_to_pending_orders_but_not_to_running_ones(site: Databa
     assert (reach.waiting, [one.operation_id for one in reach.running]) == (0, [order.id])
 
 
+@pytest.mark.safeguard
 def test_removed_or_expired_hold_no_longer_applies_to_a_pending_order(site: Database, now: datetime) -> None:
     removed = add(site, now, "nginx")
     add(site, now, "openssl", expires_at=stamp(now + timedelta(minutes=1)))
@@ -117,6 +119,7 @@ def test_order_is_refused_if_its_agent_cannot_receive_a_new_hold(site: Database,
     assert begins(site, now, orders[2], amends=False).proceed, "a dry run changes nothing"
 
 
+@pytest.mark.safeguard
 def test_new_hold_applies_to_the_pending_orders_of_a_batch(site: Database, now: datetime) -> None:
     request = BatchRequest(order=PatchTerms(mode="apply"), select=Select(vmids=[100, 101]))
     planned = site.read_now(lambda tx: batches.plan(tx, PERSON, request, "", now))
@@ -226,3 +229,26 @@ def test_a_hold_that_matches_no_known_package_gets_a_hint(
 def test_a_hold_for_a_tag_that_nobody_has_gets_a_hint(site: Database, now: datetime, tag: str, named: bool) -> None:
     held = add(site, now, "openssl", scope="group", tag=tag)
     assert ("No host or guest has the tag" in site.read_now(lambda tx: hold_admin.hint(tx, held))) is named
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("vmid", "held"), [("100", {"nginx", "vim"}), ("102", {"mariadb"}), ("", {"zfs"})])
+def test_a_hold_reaches_its_own_targets_and_no_others(site: Database, now: datetime, vmid: str, held: set[str]) -> None:
+    add(site, now, "nginx", scope="group", tag="web")
+    add(site, now, "mariadb", scope="group", tag="db")
+    add(site, now, "vim", scope="guest", guest_id="guest-100")
+    add(site, now, "zfs", scope="host", agent_id="a1")
+    add(site, now, "curl", scope="group", tag="a1")
+    order = placed(site, now, vmid=vmid)
+    assert {one["name"] for one in order.request["holds"]} == held
+    assert set(begins(site, now, order).exclude) == held
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("name", ["vim", "image:nginx"])
+def test_an_older_agent_is_not_refused_for_a_new_hold_that_it_keeps_anyway(
+    site: Database, now: datetime, name: str
+) -> None:
+    order = placed(site, now, exclude=["vim"])
+    add(site, now, name)
+    assert begins(site, now, order, amends=False).proceed

@@ -196,6 +196,7 @@ def test_without_a_schedule_the_suspect_is_held_too(sim: PackagedFleet, fleet: T
     assert "other updates" not in console.get(str(waiting.url)).text
 
 
+@pytest.mark.safeguard
 def test_a_patch_by_hand_leaves_what_is_held_unless_it_is_named(held: PackagedFleet, cli: Cli) -> None:
     done = cli("patch", "shop", "--no-wait", "--yes")
     assert "--include-held cart" in done.output
@@ -268,6 +269,7 @@ def test_a_report_outlives_its_schedule(held: PackagedFleet, fleet: TestClient, 
     assert "Next run" not in text
 
 
+@pytest.mark.safeguard
 def test_the_hold_of_a_user_cannot_be_included(held: PackagedFleet, fleet: TestClient) -> None:
     fleet.post(HOLDS, json={"package": "cart", "reason": "Mine."}).raise_for_status()
     order = {"agent_id": "pve1", "vmid": 100, "mode": "apply", "include_held": ["cart"]}
