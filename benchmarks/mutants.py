@@ -33,8 +33,8 @@ def generate(paths: list[str]) -> list[Mutant]:
     return [Mutant(**fields) for fields in json.loads(done.stdout)]
 
 
-def try_all(mutants: list[Mutant], tests: list[str]) -> dict[Mutant, str]:
-    """Return the test that catches each mutant, empty for a survivor, and write that into ``RESULTS``."""
+def try_all(mutants: list[Mutant], sample: list[Mutant], tests: list[str]) -> dict[Mutant, str]:
+    """Return the test that catches each mutant of a sample, empty for a survivor; also write ``RESULTS``."""
     catchers = {}
     with RESULTS.open("w") as results:
 
@@ -43,7 +43,7 @@ def try_all(mutants: list[Mutant], tests: list[str]) -> dict[Mutant, str]:
             print(mutant.path, mutant.line, mutant.name, test, sep="\t", file=results, flush=True)
 
         options = ["-qq", "-m", "quick", "--timeout=0", "-p", "no:cacheprovider"]
-        if pytest.main([*options, *tests], plugins=[Trial(mutants, report)]) != pytest.ExitCode.OK:
+        if pytest.main([*options, *tests], plugins=[Trial(mutants, sample, report)]) != pytest.ExitCode.OK:
             sys.exit("./run bench mutants: the tests fail without a mutant; mend them first.")
     return catchers
 
@@ -93,12 +93,13 @@ def main() -> int:
     mutants = generate([path.removeprefix("nanny_ops/") for path in arguments.paths])
     if not mutants:
         parser.error("benchmarks/_mutants/safeguards.toml lists no safeguard in these paths")
+    sample = mutants
     if arguments.sample is not None:
         if not 0 < arguments.sample <= len(mutants):
             parser.error(f"--sample must be from 1 to {len(mutants)}")
         drawn = set(random.Random(arguments.seed).sample(mutants, arguments.sample))
-        mutants = [mutant for mutant in mutants if mutant in drawn]
-    return show(summarize(try_all(mutants, arguments.tests or scope.tests(ROOT))), as_json=False)
+        sample = [mutant for mutant in mutants if mutant in drawn]
+    return show(summarize(try_all(mutants, sample, arguments.tests or scope.tests(ROOT))), as_json=False)
 
 
 if __name__ == "__main__":

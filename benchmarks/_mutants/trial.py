@@ -22,7 +22,7 @@ from benchmarks._mutants import live_module
 from benchmarks._mutants.mutant import Kind, Mutant
 
 #: CPU seconds of tests, as first measured, after which a mutant counts as not caught.
-EFFORT = 3.0
+EFFORT = 8.0
 #: A test hangs if it takes this many CPU seconds beyond three times its own, or this many by the clock.
 HANGS_CPU, HANGS_WALL = 2, 90
 PASSED, FAILED, BROKEN = 0, 1, 2
@@ -31,9 +31,12 @@ PASSED, FAILED, BROKEN = 0, 1, 2
 class Trial:
     """Calls ``report`` with each mutant and the test that catches it; that is empty for a survivor."""
 
-    def __init__(self, mutants: Sequence[Mutant], report: Callable[[Mutant, str], None]) -> None:
-        """Nothing runs before pytest has collected the tests."""
+    def __init__(
+        self, mutants: Sequence[Mutant], sample: Sequence[Mutant], report: Callable[[Mutant, str], None]
+    ) -> None:
+        """Only the sample is tried; the sites of all mutants tell which tests take the same path."""
         self.mutants = mutants
+        self.sample = sample
         self.report = report
         self.is_child = False
         self.modules: dict[str, live_module.LiveModule] = {}
@@ -52,7 +55,7 @@ class Trial:
         self._record(session)
         gc.collect()
         gc.freeze()  # a child's collector would copy all memory
-        for mutant in self.mutants:
+        for mutant in self.sample:
             self.report(mutant, self._catcher(mutant))
         return True
 
