@@ -214,7 +214,7 @@ def _effects(guest: Guest) -> list[str]:
         "All that was written to its disks since the snapshot is lost for good: files, databases, mail and logs.",
         "Its configuration in Proxmox VE returns to that time too.",
         power.get(guest.status, "If the guest runs, it is powered off without a shutdown and started again."),
-        "The updates since then are undone. Later patches leave the suspects among them; see 'nanny-ops hold list'.",
+        "The updates since then are undone. Recent ones are then held back; see 'nanny-ops hold list'.",
     ]
 
 

@@ -117,7 +117,7 @@ def test_halt_is_reported_immediately_and_for_each_run_it_blocks(site: Site, nig
     assert (blocked["title"].partition(":")[0], blocked["severity"]) == ("web blocked", "failure")
 
 
-def test_a_rollback_points_to_the_hold_that_would_spare_the_others(
+def test_the_report_of_a_schedule_that_waits_names_the_held_suspect(
     site: Site, night: ScheduledFleet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     site.add(rules=["digest"])
@@ -126,7 +126,9 @@ def test_a_rollback_points_to_the_hold_that_would_spare_the_others(
     monkeypatch.setattr(simulated_fleet, "PatchReport", partial(PatchReport, rolled_back=True))
     night.machines["web1"].outcome = "rolled_back"
     night.add(rings=[{"names": ["web1"]}])
-    assert "'nanny-ops hold proposals'" in " ".join(watch(site, night, HOUR + 300)[-1]["body"].split())
+    assert "openssl 3.0.2 is held back on 1 other target too" in " ".join(
+        watch(site, night, HOUR + 300)[-1]["body"].split()
+    )
 
 
 def test_missed_run_and_run_without_work_each_get_a_report(site: Site, night: ScheduledFleet) -> None:

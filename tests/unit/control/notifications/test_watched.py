@@ -81,6 +81,8 @@ def test_a_failed_dry_run_is_no_message_problem_or_report(mail: Site, night: Sch
     night.start(name="earlier")
     night.run(600)
     before = mail.queued()
+    for machine in night.machines.values():
+        machine.packages = {"openssl": "3.0.3"}
     night.machines["web1"].outcome = "script_failed"
     play(mail, night, by_hand(mode="dry-run", protect="none", probes=[]))
     assert play(mail, night, {"name": "look", "policy": {"mode": "dry-run"}, "rings": [{"max_failures": 3}]}) == before

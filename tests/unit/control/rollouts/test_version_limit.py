@@ -173,8 +173,8 @@ def test_the_next_target_with_updates_replaces_an_idle_canary(site: Site) -> Non
 
     (proposal,) = site.sim.database.read_now(lambda tx: hold_proposal.find(tx, [TEAM], site.sim.now))
     assert proposal.command == "nanny-ops hold add tls --reason '2 was rolled back on web2' --days 7"
-    warned = [names for text, names in site.plan().warnings(brief=True).items() if "rolled back on web2: tls 2" in text]
-    assert (proposal.waiting, warned) == (3, [["web2", "db", "mail", "wiki"]])
+    spared = [target.name for ring in site.plan().rings for target in ring.targets if target.held_back]
+    assert (proposal.waiting, spared) == (3, ["web2", "db", "mail", "wiki"])
 
 
 @pytest.mark.safeguard

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.rows("F12")
 def test_each_occurrence_runs_once(night: ScheduledFleet) -> None:
     night.add()
     night.run(2 * DAY)
-    assert [f"{job.start:%d %H}" for job in night.jobs] == ["31 03", "31 03", "01 03", "01 03"]
+    assert [f"{job.start:%d %H}" for job in night.jobs if job.kind == "apply"] == ["31 03", "31 03", "01 03", "01 03"]
     assert [(run.state, run.result) for run in night.runs()] == [("closed", "ok")] * 2
     assert night.told() == ["created", "opened", "closed", "opened", "closed"]
 
