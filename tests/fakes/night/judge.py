@@ -149,7 +149,7 @@ class Morning:
             return
         if guest.label in self.before.working:
             yield self._why_down(guest), trouble
-        elif guest.changed_at is None or not self._is_scheduled(guest):  # no patch broke it, or no run is about it
+        elif not is_damaged(guest) or not self._is_scheduled(guest):  # it was born broken, or no run is about it
             return
         report = mailbox.report_of(self._tonight)
         if report is None:
