@@ -57,7 +57,7 @@ class Words:
             exclusion = StoredExclusion(
                 reason=f"it had the tag {TAG}", expires_at=None, created_by="", created_at=stamp(self._now)
             )
-        objects = {("guest", guest.id), *(("tag", tag) for tag in tags)}
+        objects = {("guest", guest.id), *(("group", tag) for tag in tags)}
         holds = [hold for hold in self._holds if (hold.scope, hold.object.lower()) in objects]
         return Word(exclusion, holds, [choice for choice in self._choices if _names(choice, guest, tags)])
 

@@ -14,6 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import package_exceptions as holds
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.patch_order import HoldScope
 
 Part = Literal["select", "exclude"]
 _PARTS: tuple[Part, ...] = ("select", "exclude")
@@ -21,10 +22,10 @@ _PARTS: tuple[Part, ...] = ("select", "exclude")
 
 @dataclass(frozen=True)
 class Hold:
-    """A hold in effect; ``object`` is the id of a guest or a tag, as ``scope`` says."""
+    """A hold in effect; ``object`` is the id of a guest, or the tag of a group."""
 
     id: str
-    scope: str
+    scope: HoldScope
     object: str
     package: str
 
@@ -44,7 +45,7 @@ class Choice:
 def active_holds(tx: Tx, team_id: str, now: datetime) -> list[Hold]:
     """Return a team's holds for guests and for tags."""
     query = select(*holds.c["id", "scope", "object", "package"]).filter_by(team_id=team_id, removed_at=None)
-    query = query.where(holds.c.scope.in_(("guest", "tag")), holds.c.expires_at.is_(None) | (holds.c.expires_at > now))
+    query = query.where(holds.c.scope.in_(("guest", "group")), holds.c.expires_at.is_(None) | (holds.c.expires_at > now))
     return [Hold(*row) for row in tx.connection.execute(query.order_by(holds.c.package, holds.c.id))]
 
 

@@ -15,12 +15,14 @@ from nanny_ops.control.guests import succession
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import relocation
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.exclusion import ExclusionRequest
+from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
@@ -225,6 +227,16 @@ def test_tag_no_patch_ends_only_when_the_admin_removes_it(home, task, word):
     home.put(101, "web", 1, task)
     home.all_say()
     assert home.word_on(101) == word
+
+
+def test_hold_by_tag_outlasts_a_restore_without_that_tag(home):
+    request = ExceptionRequest(package="php", reason="old API", tag="Legacy")
+    home.database.write_now(lambda tx: hold_admin.add(tx, PERSON, request, home.now))
+    home.put(101, "web", 1, tags="legacy")
+    home.all_say()
+    home.put(101, "web", 1, "restored")
+    home.all_say()
+    assert home.word_on(101) == {"held"}
 
 
 def test_guest_of_another_cluster_with_the_same_vmid_is_not_meant(home):

@@ -123,7 +123,7 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
 ) -> None:
     fleet.post("/api/package-exceptions", json={"package": "tls", "reason": "Frozen."}).raise_for_status()
     held = RemainingPackage(name="tls", old_version="1", version="2", why="excluded", security=True)
-    sim.machines["shop"].reported = {"left": [held, replace(held, name="zlib", why="kept_back")]}
+    sim.machines["shop"].reported = {"left": [held, replace(held, name="zlib", version="3", why="kept_back")]}
     patched(console, fleet, sim)
     (detail,) = [
         item["detail"] for item in fleet.get("/api/overview").json()["attention"] if "Security" in item["title"]
