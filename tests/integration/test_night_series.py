@@ -68,6 +68,13 @@ def test_versions_that_the_admin_has_gone_back_from_are_not_installed_again() ->
     assert verdicts(played(SET_BACK)) == {("wiki", Verdict.SPARED), ("erp", Verdict.SPARED)}
 
 
+def test_a_restore_beside_the_original_is_a_way_back_too() -> None:
+    replaced = [Act(Verb.RESTORE, "wiki", "copy"), Act(Verb.DESTROY, "wiki")]
+    for acts in (replaced[:1], replaced):
+        nights = played(series(("wiki",), [Act(Verb.BACK_UP, "wiki")], acts))
+        assert verdicts(nights) == {("copy", Verdict.SPARED)}
+
+
 def test_neither_an_empty_patch_nor_a_new_schedule_ends_a_failure() -> None:
     nights = played(LEFT_BROKEN)
     assert nights.damaged == {"wiki"}

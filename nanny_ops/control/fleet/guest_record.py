@@ -9,10 +9,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change
 from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.guests import recognition, signs
 from nanny_ops.control.guests.identity import Identity
 from nanny_ops.control.guests.recognition import Recognised, Recognition, Sighting, Source
+from nanny_ops.control.guests.store import record_store
 from nanny_ops.protocol.pve.guest import GuestTasks
 from nanny_ops.protocol.pve.proxmox import LxcReport, QemuReport
 from nanny_ops.protocol.text.clock import from_seconds
@@ -32,6 +34,10 @@ def recognise(tx: Tx, source: Source, reported: Reported, now: datetime) -> tupl
         elif guest.decision.identity is Identity.SET_BACK:
             went_back_at = from_seconds(min(sighting.tasks.last_at, int(now.timestamp())))
             fleet_installed.make_check_due(tx, source.scope, target, went_back_at)
+        elif guest.decision.identity is Identity.COPY:
+            for original in record_store.with_ids(tx, source.team_id, guest.decision.others):
+                status = patch_status_store.find(tx, original.scope, original.target)
+                fleet_installed.inherit_patches(tx, status, source.scope, target)
     for record in found.displaced:
         fleet_installed.forget(tx, record.id, record.target)
     return found, [fleet_events.for_guest("guest.destroyed", old) for old in found.displaced if old.gone_at is None]
@@ -39,7 +45,7 @@ def recognise(tx: Tx, source: Source, reported: Reported, now: datetime) -> tupl
 
 def with_identity(row: Guest, guest: Recognised) -> Guest:
     """Return the new row of a guest with what its recognition has found."""
-    went_back = guest.decision.identity is Identity.SET_BACK
+    went_back = guest.decision.identity in {Identity.SET_BACK, Identity.COPY}
     return replace(row, signs=asdict(guest.signs), set_back_at=row.updated_at if went_back else row.set_back_at)
 
 

@@ -20,6 +20,8 @@ from nanny_ops.protocol.text.clock import EPOCH, parse_stamp, stamp
 KEY, NO_DIGEST = "installed", "none"
 #: The key there that makes a check due at once, until one has been tried.
 CHECK_DUE = "check_due"
+#: The key there with the patches whose versions are held if they turn out to be missing.
+RECENT_PATCHES = "recent_patches"
 #: The packages that are kept of each stale service.
 MAX_STALE_PACKAGES = 100
 T = TypeVar("T", InstalledReport, System)
@@ -87,6 +89,14 @@ def make_check_due(tx: Tx, scope: str, target: str, changed_at: datetime) -> Non
     kept = patch_status_store.find(tx, scope, target)
     if kept is not None and (kept.tried_at or EPOCH) <= changed_at:
         patch_status_store.put(tx, replace(kept, body={**kept.body, CHECK_DUE: True}))
+
+
+def inherit_patches(tx: Tx, original: Upkeep | None, scope: str, target: str) -> None:
+    """Expect of a copy what the last patches of its original have installed; its backup may be from before them."""
+    if original is None or not original.body.get(RECENT_PATCHES):
+        return
+    kept = patch_status_store.find(tx, scope, target) or Upkeep(scope, target, original.team_id)
+    patch_status_store.put(tx, replace(kept, body={**kept.body, RECENT_PATCHES: original.body[RECENT_PATCHES]}))
 
 
 def known_digest(kept: Upkeep | None) -> str:

@@ -13,7 +13,7 @@ TITLES: dict[str, str] = {
     Identity.SET_BACK: "restored, with its patch settings",
     Identity.COPY: "a copy, with the patch settings of its original",
     Identity.UNCLEAR: "is this a known guest?",
-    Identity.NEW: "a new guest, without the patch settings of the other",
+    Identity.NEW: "does not get the patch settings of another guest",
     "gone": "gone; its patch settings are kept",
 }
 

@@ -110,5 +110,7 @@ def _of_guest(tx: Tx, words: Words, record: Record, found: Recognised) -> Iterat
             record = words.give(lacking, record)
             yield notice.kept(verdict, record, other, lacking)
     for other in others:
-        if other not in sources and (lacking := words.on(other).without(words.on(record))):
+        if other in sources or (found.before is not None and other.gone_at is None):  # two known guests, both there
+            continue
+        if lacking := words.on(other).without(words.on(record)):
             yield notice.not_inherited(record, other, lacking)

@@ -169,6 +169,7 @@ class Admin:
         if cluster.has(original):
             guest = self._offspring(original, vmid, act.new, backup.disk)
             guest.word = replace(original.word)
+            guest.reject(original.disk, original)
             if guest.word.restrains:
                 guest.news = f"it is a copy of {original.label}"
         else:

@@ -228,10 +228,11 @@ class Inside:
         if self.snapshots:
             list(self.snapshots.values())[-1].is_used = True
 
-    def reject(self, before: Disk) -> None:
-        """Note the versions that it has lost since the admin has replaced a disk by an earlier one."""
+    def reject(self, before: Disk, original: "Inside | None" = None) -> None:
+        """Note the versions that it lacks since the admin has gone back from a disk: its own, or its original's."""
+        patched = (original or self).unpacked_at
         for package, version in before.versions.items():
-            if float(version) > float(self.disk.versions[package]) and package in self.unpacked_at:
+            if float(version) > float(self.disk.versions[package]) and package in patched:
                 self.rejected[package] = version
 
     def keep(self, name: str) -> None:

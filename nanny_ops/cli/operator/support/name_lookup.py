@@ -140,9 +140,11 @@ def pick(known: list[dict[str, Any]], name: str, names: Sequence[str], item: str
     for key in names:
         found = [row for row in known if str(row.get(key)) == name]
         if len(found) > 1:
-            raise Conflict(
-                f"There are {len(found)} with the {key} '{name}'; give its id ('nanny-ops {item} list --json')."
-            )
+            vmids = sorted({row["vmid"] for row in found if "vmid" in row})
+            advice = f"give its id ('nanny-ops {item} list --json')"
+            if "vmid" in names and len(vmids) == len(found):
+                advice = f"give its number: {' or '.join(map(str, vmids))}"
+            raise Conflict(f"There are {len(found)} with the {key} '{name}'; {advice}.")
         if found:
             return found[0]
     # The number of a guest that does not exist must not select another, whose random id begins with those digits.

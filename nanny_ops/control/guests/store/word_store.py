@@ -45,7 +45,9 @@ class Choice:
 def active_holds(tx: Tx, team_id: str, now: datetime) -> list[Hold]:
     """Return a team's holds for guests and for tags."""
     query = select(*holds.c["id", "scope", "object", "package"]).filter_by(team_id=team_id, removed_at=None)
-    query = query.where(holds.c.scope.in_(("guest", "group")), holds.c.expires_at.is_(None) | (holds.c.expires_at > now))
+    query = query.where(
+        holds.c.scope.in_(("guest", "group")), holds.c.expires_at.is_(None) | (holds.c.expires_at > now)
+    )
     return [Hold(*row) for row in tx.connection.execute(query.order_by(holds.c.package, holds.c.id))]
 
 

@@ -16,6 +16,7 @@ import msgspec
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
+from nanny_ops.control.fleet.installed import RECENT_PATCHES
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -33,8 +34,6 @@ from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.clock import EPOCH
 
-#: The key in the body of a patch status.
-KEY = "recent_patches"
 RECENT = timedelta(days=14)
 #: Patches that are kept of a target, and packages that an event names.
 MAX_PATCHES = 20
@@ -53,7 +52,7 @@ class RecentPatch:
 
 def may_be_undone(status: Upkeep | None) -> bool:
     """Return whether a target has had a patch, so that only a check can tell whether it still has those versions."""
-    return status is not None and bool(status.body.get(KEY))
+    return status is not None and bool(status.body.get(RECENT_PATCHES))
 
 
 def presumed(tx: Tx, place: Place, now: datetime) -> list[Version]:
@@ -173,12 +172,12 @@ def _status(tx: Tx, order: StoredOrder) -> Upkeep | None:
 
 
 def _recent(status: Upkeep | None, now: datetime) -> list[RecentPatch]:
-    patches = msgspec.convert((status and status.body.get(KEY)) or [], list[RecentPatch])
+    patches = msgspec.convert((status and status.body.get(RECENT_PATCHES)) or [], list[RecentPatch])
     return [patch for patch in patches if patch.ended_at > now - RECENT] or patches[-1:]
 
 
 def _store(tx: Tx, order: StoredOrder, patches: Sequence[RecentPatch]) -> None:
     status = _status(tx, order)
     stored = msgspec.json.decode(msgspec.json.encode(patches[-MAX_PATCHES:]))
-    if status is not None and stored != status.body.get(KEY, []):
-        patch_status_store.put(tx, replace(status, body={**status.body, KEY: stored}))
+    if status is not None and stored != status.body.get(RECENT_PATCHES, []):
+        patch_status_store.put(tx, replace(status, body={**status.body, RECENT_PATCHES: stored}))

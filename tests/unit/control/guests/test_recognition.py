@@ -155,6 +155,7 @@ def test_guests_that_exchange_their_vmids_take_their_words_along(home):
     home.put(101, "db", 4)
     home.put(104, "web", 1)
     home.all_say()
+    assert home.verdicts() == ["set_back"]
     assert home.word_on(101) == EVERYTHING
     assert home.word_on(104) == set()
 
@@ -230,7 +231,7 @@ def test_tag_no_patch_ends_only_when_the_admin_removes_it(home, task, word):
 
 
 def test_hold_by_tag_outlasts_a_restore_without_that_tag(home):
-    request = ExceptionRequest(package="php", reason="old API", tag="Legacy")
+    request = ExceptionRequest(package="php", reason="old API", scope="group", tag="Legacy")
     home.database.write_now(lambda tx: hold_admin.add(tx, PERSON, request, home.now))
     home.put(101, "web", 1, tags="legacy")
     home.all_say()
