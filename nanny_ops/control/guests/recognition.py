@@ -181,6 +181,8 @@ class _Arrivals:
     def _result(self, sighting: Sighting, decision: Decision, predecessors: tuple[str, ...]) -> Recognised:
         before = self._records.get(decision.continued)
         signs = sighting.signs.over(before.signs) if before else sighting.signs
+        if decision.identity is Identity.COPY:
+            signs = replace(signs, copy_of=decision.others[0])
         since = max(int(self._source.at.timestamp()), sighting.tasks.last_at)
         return Recognised(decision, replace(signs, since=since), before, has_arrived=True, predecessors=predecessors)
 

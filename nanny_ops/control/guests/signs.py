@@ -29,6 +29,8 @@ class Signs:
     since: int = 0
     #: Whether the guest was missing from a complete list since these signs were read.
     was_gone: bool = False
+    #: The id of the guest beside which it was restored.
+    copy_of: str = ""
 
     @property
     def known(self) -> list[str]:
@@ -48,6 +50,7 @@ class Signs:
             mac_address=self.mac_address or old.mac_address,
             uuid=self.uuid or old.uuid,
             ctime=self.ctime or old.ctime,
+            copy_of=old.copy_of,
         )
 
 

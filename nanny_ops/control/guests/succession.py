@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
@@ -14,6 +14,9 @@ from nanny_ops.control.guests.recognition import Recognised, Recognition, Source
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.guests.store.record_store import Record
 from nanny_ops.protocol.pve.guest import GuestTasks
+
+#: How much later than one node another may report the same moment: three readings at the default interval.
+REPORT_LAG = timedelta(minutes=15)
 
 
 def after_report(tx: Tx, source: Source, found: Recognition, now: datetime) -> list[Change]:
@@ -39,8 +42,13 @@ def after_loss(tx: Tx, team_id: str, guest_ids: Collection[str], now: datetime) 
         record_store.put_signs(tx, record.id, replace(record.signs, was_gone=True))
         # Tags are not lost with a guest: a backup has them, and short-lived guests with a tag would fill the mailbox.
         word = words.on(replace(record, signs=replace(record.signs, tags="")))
-        if word and all(word.without(words.on(copy)) for copy in _copies(tx, record)):
+        copies = _copies(tx, record)
+        if word and all(word.without(words.on(copy)) for copy in copies):
             notices.append(notice.gone(record, word))
+        if len(copies) == 1 and _has_replaced(tx, copies[0], now):
+            recognition.vacate(tx, record, now)
+            record_store.hand_over_history(tx, record, copies[0])
+            schedule_numbers.settle(tx, team_id)
     return notices
 
 
@@ -73,12 +81,14 @@ def before_deletion(tx: Tx, scope: str, now: datetime) -> None:
             schedule_numbers.settle(tx, record.team_id)
 
 
-def _copies(tx: Tx, original: Record) -> Iterator[Record]:
-    """Yield the existing copies of a guest; one of them with its word is the end of a careful restore."""
-    known = [Known(id=original.id, signs=original.signs)]
-    for other in record_store.resembling(tx, original.team_id, [original.signs]):
-        if other.gone_at is None and identity.decide(other.signs, GuestTasks(), known).identity is Identity.COPY:
-            yield other
+def _copies(tx: Tx, original: Record) -> list[Record]:
+    similar = record_store.resembling(tx, original.team_id, [original.signs])
+    return [other for other in similar if other.gone_at is None and other.signs.copy_of == original.id]
+
+
+def _has_replaced(tx: Tx, copy: Record, now: datetime) -> bool:
+    """Return whether a guest may have seemed a copy only because its node reported before that of the original."""
+    return now - copy.created_at <= REPORT_LAG and not record_store.has_patch(tx, copy.id)
 
 
 def _are_one_guest(outdated: Record, current: Record) -> bool:

@@ -18,6 +18,7 @@ from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, snapshots
 from nanny_ops.control.db.tables.rollout import rollout_targets
 from nanny_ops.control.guests.signs import Signs
+from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.protocol.operation import OPEN
 
 STRANDED_BACKUP = "Its guest has left the VMID under which it was made; remove it in Proxmox VE when it is not needed."
@@ -125,17 +126,34 @@ def set_aside(tx: Tx, record: Record, now: datetime) -> None:
 
 def bring_back(tx: Tx, record: Record, scope: str, vmid: int) -> None:
     """Give a free place to a guest that was set aside; it counts as gone until its report is stored."""
-    # A node that has changed its cluster has brought a copy of its patch status along.
-    tx.connection.execute(delete(upkeep).filter_by(scope=scope, target=f"{record.kind}:{vmid}"))
-    own_names = select(snapshots.c.name).filter_by(scope=record.id)
-    tx.connection.execute(delete(snapshots).filter_by(scope=scope, vmid=vmid).where(snapshots.c.name.in_(own_names)))
-    _refile(tx, record.id, record, scope, vmid)
+    _refile_over(tx, record, scope, vmid)
     _change(tx, record.id, scope=scope, vmid=vmid, former_scope=None)
+
+
+def hand_over_history(tx: Tx, record: Record, heir: Record) -> None:
+    """Give the orders, backups and patch status of a guest that was set aside to another record."""
+    tx.connection.execute(update(operations).filter_by(guest_id=record.id).values(guest_id=heir.id))
+    _refile_over(tx, record, heir.scope, heir.vmid)
+    put_signs(tx, record.id, Signs(was_gone=True))  # a later restore is the heir's
+
+
+def has_patch(tx: Tx, guest_id: str) -> bool:
+    """Return whether a guest has got an order to install updates."""
+    query = select(operations.c.id).where(guest_orders.of_guest(guest_id), operations.c.kind == "patch")
+    return tx.connection.execute(query.where(operations.c.request["mode"].as_string() == "apply")).first() is not None
 
 
 def rescope(tx: Tx, old: str, new: str) -> None:
     """Let the guests that were set aside follow their scope into another."""
     tx.connection.execute(update(guests).filter_by(former_scope=old).values(former_scope=new))
+
+
+def _refile_over(tx: Tx, record: Record, scope: str, vmid: int) -> None:
+    """File the rows of a guest that was set aside under a place, instead of what a first check has left there."""
+    tx.connection.execute(delete(upkeep).filter_by(scope=scope, target=f"{record.kind}:{vmid}"))
+    own_names = select(snapshots.c.name).filter_by(scope=record.id)
+    tx.connection.execute(delete(snapshots).filter_by(scope=scope, vmid=vmid).where(snapshots.c.name.in_(own_names)))
+    _refile(tx, record.id, record, scope, vmid)
 
 
 def _refile(tx: Tx, old_scope: str, record: Record, scope: str, vmid: int) -> None:

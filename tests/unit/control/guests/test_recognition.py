@@ -151,6 +151,20 @@ def test_restore_is_no_copy_while_the_successor_on_another_node_is_unreported(ho
     assert home.word_on(104) == set()
 
 
+@pytest.mark.parametrize(("minutes", "has_history"), [(0, True), (15, False)])
+def test_restore_gets_its_history_though_its_new_node_reports_first(home, minutes, has_history):
+    scope = home.guest(104).scope
+    status = patch_status_store.Upkeep(scope, "lxc:104", TEAM, home.now, trouble="broken")
+    home.database.write_now(lambda tx: patch_status_store.put(tx, status))
+    home.destroy(104, is_seen=False)
+    home.put(110, "db", 9, "restored", node="pve2")
+    home.says("pve2", cluster=False)
+    home.now += timedelta(minutes=minutes)
+    home.says("pve1")
+    assert home.word_on(110) == EVERYTHING
+    assert bool(home.database.read_now(lambda tx: patch_status_store.find(tx, scope, "lxc:110"))) == has_history
+
+
 def test_guests_that_exchange_their_vmids_take_their_words_along(home):
     home.put(101, "db", 4)
     home.put(104, "web", 1)
