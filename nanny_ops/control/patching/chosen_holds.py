@@ -9,8 +9,9 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package_pattern import first_match
-from nanny_ops.control.patching.store import hold_store, offered_store, package_store, patch_store
+from nanny_ops.control.patching.store import offered_store, package_store, patch_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
@@ -87,12 +88,13 @@ class ChosenHolds:
             rows += [row._replace(left_because="excluded") for row in fixes if row.guest_id in excluded]
         if not rows:
             return
-        active = [hold.package for hold in hold_store.active(tx, team_id, now)]
+        active = hold.patterns_by_target(tx, team_id, {(row.agent_id, row.target) for row in rows}, now)
         first_seen = offered_store.first_seen(tx, team_id, {row.name for row in rows if row.security})
-        orders = {row.operation_id for row in rows if row.left_because == KEPT_BACK}
-        waiting = {(order_id, name) for order_id in orders for name in waiting_in(tx, order_id, active)}
+        orders = {row.operation_id: active[row.agent_id, row.target] for row in rows if row.left_because == KEPT_BACK}
+        waiting = {(order_id, name) for order_id, holds in orders.items() for name in waiting_in(tx, order_id, holds)}
         for row in rows:
-            if not _is_chosen(row.name, row.left_because, active) and (row.operation_id, row.name) not in waiting:
+            is_chosen = _is_chosen(row.name, row.left_because, active[row.agent_id, row.target])
+            if not is_chosen and (row.operation_id, row.name) not in waiting:
                 continue
             held = self._by_target.setdefault((row.agent_id, row.target), Held())
             if key := row.agent_id if row.target == "host" else row.guest_id:

@@ -21,6 +21,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.validators import tags
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, HoldScope
@@ -52,6 +53,24 @@ def of(rows: Collection[HeldPackage], agent: Agent, guest: TaggedGuest | None, t
                     name=row.package, reason=row.reason, expires_at=stamp_optional(row.expires_at) or "", scope=scope
                 )
     return list(found.values())
+
+
+def patterns_by_target(
+    tx: Tx, team_id: str, targets: Collection[tuple[str, str]], now: datetime
+) -> dict[tuple[str, str], list[str]]:
+    """Return the patterns that users hold on each target, which is an agent's id with the target of an order."""
+    rows = hold_store.active(tx, team_id, now)
+    found: dict[tuple[str, str], list[str]] = {key: [] for key in targets}
+    if not rows:
+        return found
+    known = agent_store.get_many(tx, {agent_id for agent_id, _ in targets})
+    vmids = {target: int(vmid) for _, target in targets if (vmid := target_key.parse(target).vmid)}
+    guests = hold_store.tagged(tx, {_scope(agent) for agent in known.values()}, set(vmids.values()))
+    for agent_id, target in targets:
+        if agent := known.get(agent_id):
+            guest = guests.get((_scope(agent), vmids.get(target)))
+            found[agent_id, target] = [one.name for one in of(rows, agent, guest, target)]
+    return found
 
 
 def with_holds(request: Mapping[str, Any], held: Sequence[Hold]) -> dict[str, Any]:
