@@ -288,7 +288,7 @@ CERTAINTY = {
     "library": "possible: the service loads or needs it",
     "neighbour": "a guess: it belongs to another service there",
     "updater_ran": "a guess: its updater has run, and left the same version",
-    "untested": "a guess: no other target has that version",
+    "untested": "a guess: no healthy target has that version",
     "elsewhere": "a guess: that version runs well elsewhere",
 }
 

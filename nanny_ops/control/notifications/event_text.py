@@ -303,7 +303,8 @@ def _undone(record: Record) -> Text:
     lines.append(f"These versions are now held back on {name}. It gets newer versions, and all other updates.")
     if detail["fixes"]:
         lines.append(f"Security fixes among them: {with_rest(detail['security'], detail['fixes'])}.")
-    lines.append(held_versions.how_to_install(record["object"].partition("/")[2] or name))
+    versions = [(package, number) for package, _, number in (one.partition(" ") for one in detail["packages"])]
+    lines.append(held_versions.how_to_release(versions, record["object"].partition("/")[2] or name))
     return Text(f"{name}: {updates} held back after your rollback", lines, "/console/holds")
 
 

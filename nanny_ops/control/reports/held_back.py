@@ -35,6 +35,7 @@ class Spared:
     version: Version
     charge: str
     names: list[str]
+    is_security_fix: bool
 
     def item(self) -> ReportItem:
         """Return its item in the full report."""
@@ -42,9 +43,10 @@ class Spared:
         return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
 
     def brief(self) -> ReportItem:
-        """Return its line in the summary, where the target that it broke has the rest."""
-        others = counted(len(self.names), "other target")
-        return ReportItem(name=f"{held_versions.describe([self.version])} is held back on {others} too", path=HOLDS)
+        """Return its item in the summary."""
+        fix = ", a security fix," if self.is_security_fix else ""
+        name = f"{held_versions.describe([self.version])}{fix} is held back on {join_names(self.names)}"
+        return ReportItem(name=name, lines=[f"It {self.charge}."], path=HOLDS)
 
 
 @dataclass
@@ -83,6 +85,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     }
     found = HeldItems()
     spared: dict[tuple[Version, str], list[str]] = {}
+    fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
         if request.by_hand and not own.damage:  # its own line names what it has left
@@ -95,9 +98,10 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         for item in _of_target(target, own, of_own, is_left_out=request.continues):
             found.of_targets[target_key.parse(target.target).in_order, target.name] = item
         found.versions |= held
+        fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
             spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
-    found.spared = [Spared(version, charge, names) for (version, charge), names in sorted(spared.items())]
+    found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
     return found
 
 
@@ -141,9 +145,10 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     if guessed := [version for version in versions if version in search.pool and version not in blamed]:
         lines.append(f"The cause is not known yet, and may be among these: {held_versions.describe(guessed)}.")
     if undone := [version for version in versions if version not in (*blamed, *guessed)]:
-        lines.append(
-            f"An admin has rolled back {held_versions.describe(undone)}. {held_versions.how_to_install(named)}"
-        )
+        release = held_versions.how_to_release(undone, named)
+        lines.append(f"An admin has rolled back {held_versions.describe(undone)}. {release}")
+        if any(item.security and (item.name, item.version) in undone for item in held):
+            advice = "Release each security fix that was not the reason for the rollback."
     if fixes := [item.name for item in held if item.security]:
         lines.append(f"Security fixes among them: {join_names(fixes)}.")
     if guessed and search.has_given_up:
@@ -151,6 +156,6 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     elif guessed:
         left = MAX_FAILURES - search.failures
         lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
-    release = f" 'nanny-ops hold remove {blamed[0][0]}' lets it try this one again." if len(blamed) == 1 else ""
+    release = f" To try this one again, run: {held_versions.release_command(blamed[0])}" if len(blamed) == 1 else ""
     lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")
     return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)

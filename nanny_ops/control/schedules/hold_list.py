@@ -51,7 +51,7 @@ def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | Pa
     if suspect is None:
         return hold_admin.remove(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
-    failure_history.release(tx, suspect.team_id, (suspect.package, suspect.version))
+    failure_history.release(tx, suspect.team_id, (suspect.package, suspect.version), suspect.undone_on)
     held = _of_suspect(suspect)
     detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
     audit.note(tx, "exception.remove", key, now, suspect.team_id, **detail)
@@ -146,7 +146,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         team_id=suspect.team_id,
         version=suspect.version,
         held_by="nanny-ops",
-        applies_to=join_names(sorted(target.name for target in targets)),
+        applies_to=join_names(sorted(target.name for target in targets)) or "the other targets",
         on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
         release_command=_command(suspect.id),
     )

@@ -2,6 +2,7 @@
 
 import shlex
 import sys
+from collections import Counter
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
@@ -118,12 +119,30 @@ def _places(hold: PackageException) -> list[str]:
 def _choices(holds: list[PackageException]) -> str:
     """Return how to name each of several holds; only those that nothing else tells apart need their ids."""
     holds = list({SUBJECT(hold): hold for hold in holds}.values())
-    names = [shlex.join([hold.label, "--where", *_places(hold)[:1]]) for hold in holds]
-    unique = [
-        name if names.count(name) == 1 else f"{hold.id} ({hold.reason})"
-        for name, hold in zip(names, holds, strict=True)
-    ]
-    return f"Give one of these: {'; '.join(unique)}"
+    names = [_exact_name(hold, holds) for hold in holds]
+    told = [f"{name} ({hold.reason})" if name == hold.id else name for name, hold in zip(names, holds, strict=True)]
+    return f"Give one of these: {'; '.join(told)}"
+
+
+def _exact_name(hold: PackageException, among: list[PackageException]) -> str:
+    """Return the arguments that mean this hold, and no other."""
+    rivals = [other for other in among if other.label == hold.label and SUBJECT(other) != SUBJECT(hold)]
+    if hold.version and hold.scope == "fleet":  # it ends for all its targets, so none of them should stand for it
+        return hold.id if rivals else shlex.quote(hold.label)
+    place = _places(hold)[:1]
+    if not place or any(place[0] in _places(other) for other in rivals):
+        return hold.id
+    return shlex.join([hold.label, "--where", *place])
+
+
+def _how_to_release(holds: list[PackageException]) -> str:
+    """Return the hint below the list, with an example if a package alone does not tell its holds apart."""
+    counts = Counter(hold.package for hold in holds)
+    for hold in holds:
+        if counts[hold.package] > 1:
+            command = f"nanny-ops hold remove {_exact_name(hold, holds)}"
+            return f"{hold.package} has several holds. To release the first of them, run: {command}"
+    return "'nanny-ops hold remove PACKAGE' releases one."
 
 
 app = Noun("Hold packages back.", cls=HoldGroup)
@@ -208,8 +227,9 @@ def list_exceptions(
         wanted = "true" if suspects or not as_json else ""
         found = client.exceptions(limit, active="" if every else "true", suspects=wanted)
     show([_json_row(hold) if as_json else _row(hold) for hold in found], COLUMNS, as_json=as_json, piped=PIPED)
-    if not as_json and any(hold.active for hold in found):
-        typer.echo("'nanny-ops hold remove PACKAGE' releases one.", err=True)
+    active = [hold for hold in found if hold.active]
+    if active and not as_json:
+        typer.echo(printable(_how_to_release(active)), err=True)
 
 
 @app.command()
@@ -247,10 +267,9 @@ def remove(exception: Key, where: Where = "") -> None:
     print_affected_orders(ended, "no longer leaves")
     for hold in others:
         still = f"{hold.label} is still held for {hold.applies_to} by {hold.held_by}"
-        command = ["nanny-ops", "hold", "remove", hold.package]
-        if len(others) > 1:
-            command += ["--where", *_places(hold)[:1]]
-        typer.echo(printable(f"{still}; to release it, run: {shlex.join(command)}"), err=True)
+        typer.echo(
+            printable(f"{still}; to release it, run: nanny-ops hold remove {_exact_name(hold, others)}"), err=True
+        )
 
 
 def print_affected_orders(changed: PackageException, effect: str) -> None:

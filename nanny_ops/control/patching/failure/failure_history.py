@@ -80,6 +80,8 @@ class FailureHistory:
     #: The versions of patches that had passed, and that an admin has undone; and when that was last noticed.
     undone: list[Version] = field(default_factory=list)
     undone_at: datetime = EPOCH
+    #: Those of them that a user has released elsewhere, so that they are held only here.
+    undone_here_only: list[Version] = field(default_factory=list)
     #: The last patches that have given it suspects.
     harmful_patches: list[str] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
@@ -100,9 +102,16 @@ class FailureHistory:
         """Return the versions that its own next patch leaves."""
         return [*self.search.held, *self.undone]
 
-    def blames(self, version: Version) -> bool:
-        """Return whether its evidence against a version is enough to hold that on other targets."""
-        return version in self.search.blamed or version in self.accepted
+    @property
+    def accused(self) -> list[Version]:
+        """Return the versions against which its evidence is enough to hold them on other targets.
+
+        While it stays broken, no run can test a guess on it. So a guess counts too, if it is about one source.
+        """
+        guessed = self.search.pool[: self.search.withheld]
+        if self.damage is None or len({number for _, number in guessed}) > 1:
+            guessed = []
+        return [*self.search.blamed, *self.accepted, *guessed]
 
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
@@ -126,7 +135,7 @@ class FailureHistory:
         """Return the history in which these suspects are tried again, also if the target was given up."""
         found = [version for version in versions if version in (*self.search.blamed, *self.search.pool)]
         accepted = [version for version in self.accepted if version not in versions]
-        rest = replace(self, accepted=accepted, undone=[version for version in self.undone if version not in versions])
+        rest = replace(self, accepted=accepted)
         if not found:
             return rest
         tries = min(self.in_a_row, MAX_FAILURES)
@@ -220,7 +229,8 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
     if stored.order_id == patch.id and stored.search.tries and verdict.level not in DOWN:
         return  # clones have shown more since than the patch did
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
-    old = replace(old, search=replace(old.search, tries=None), undone=stored.undone, undone_at=stored.undone_at)
+    old = replace(old, search=replace(old.search, tries=None))
+    old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
     if verdict.level in PASSED and not old.is_open:
         _put(tx, status, None)
         return
@@ -237,11 +247,18 @@ def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[s
     _put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
 
 
-def release(tx: Tx, team_id: str, version: Version) -> None:
-    """Let all targets install a suspect. If it breaks one again, it is a suspect again."""
+def release(tx: Tx, team_id: str, version: Version, undone_on: Place | None = None) -> None:
+    """End the suspicion of a version, or else its hold on the target ``undone_on``; a new failure holds it again.
+
+    Each other target on which an admin has undone the version keeps that hold, but only for itself.
+    """
     for place in of_team(tx, team_id):
-        if (status := patch_status_store.find(tx, *place)) is not None:
-            _put(tx, status, of(status).releasing([version]))
+        if (status := patch_status_store.find(tx, *place)) is None:
+            continue
+        own = of(status) if undone_on else of(status).releasing([version])
+        undone = [one for one in own.undone if (place, one) != (undone_on, version)]
+        here_only = [one for one in undone if one == version or one in own.undone_here_only]
+        _put(tx, status, replace(own, undone=undone, undone_here_only=here_only))
 
 
 def record_tries(tx: Tx, place: Place, search: Search) -> None:
@@ -258,6 +275,7 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
     """Record that an admin has undone these versions on the target of an order."""
     if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
         own = of(status)
+        own = replace(own, undone_here_only=[one for one in own.undone_here_only if one not in versions])
         _put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
 
 
@@ -276,7 +294,7 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
     if status is None or own.damage is None:
         return
     audit.note(tx, "patch.accept_loss", own.damage.order_id, now, status.team_id, name=own.name, loss=own.damage.text)
-    _put(tx, status, replace(own, damage=None, accepted=sorted({*own.accepted, *own.search.blamed})))
+    _put(tx, status, replace(own, damage=None, accepted=sorted(set(own.accused))))
 
 
 def _after(

@@ -1,8 +1,8 @@
-"""The suspects that some target is offered at present, as the list of holds shows them."""
+"""The suspects that some target is offered or is still broken by, as the list of holds shows them."""
 
 import uuid
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
@@ -26,11 +26,14 @@ class HeldSuspect:
     version: str
     broken: list[FailureHistory]
     targets: dict[Place, Candidate] = field(default_factory=dict)
+    #: The target on which an admin has undone the version. Each such target has a hold of its own.
+    undone_on: Place | None = None
 
     @property
     def id(self) -> str:
         """Return an id like that of a user's hold; nothing is stored under it, so it follows from the version."""
-        return f"exception-{uuid.uuid5(uuid.NAMESPACE_OID, f'{self.team_id} {self.package} {self.version}')}"
+        name = " ".join([self.team_id, self.package, self.version, *(self.undone_on or ())])
+        return f"exception-{uuid.uuid5(uuid.NAMESPACE_OID, name)}"
 
     @property
     def charge(self) -> str:
@@ -52,16 +55,21 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
     suspects = Suspects.of_team(tx, team_id)
     if not suspects.versions:
         return []
-    found: dict[Version, HeldSuspect] = {}
+    found: dict[tuple[Version, Place | None], HeldSuspect] = {}
     for target in selection.all_candidates(tx, team_id):
         if target.guest is not None and (target.guest.gone_at is not None or target.guest.template):
             continue
         versions = [*suspects.packages(target.place), *suspects.applications(target.place)]
         if images := suspects.images(target.place):
             versions += _offered_images(tx, target.place, images)
-        for version in versions:
-            held = found.setdefault(version, HeldSuspect(team_id, *version, suspects.versions[version]))
-            held.targets[target.place] = target
+        own = suspects.of(target.place)
+        for version in [*versions, *suspects.of_broken(target.place)]:
+            held = HeldSuspect(team_id, *version, suspects.versions[version])
+            if version in own.undone:
+                held = replace(held, broken=[own], undone_on=target.place)
+            held = found.setdefault((version, held.undone_on), held)
+            if version in versions:
+                held.targets[target.place] = target
     return list(found.values())
 
 

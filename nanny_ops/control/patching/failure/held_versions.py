@@ -17,17 +17,23 @@ def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
         return f"is proven on a clone to have broken {join_names(names)}"
     if proven:
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
-    if names := [item.name for item in broken if version not in item.undone or item.blames(version)]:
+    if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         return f"is suspected of having broken {join_names(names)}"
     return f"was rolled back by an admin on {join_names([item.name for item in broken])}"
 
 
-def how_to_install(target: str) -> str:
+def release_command(version: Version, *options: str) -> str:
+    """Return the command that releases a version; the package alone would mean a user's hold of it."""
+    name, number = version
+    return shlex.join(["nanny-ops", "hold", "remove", f"{name} {short(number)}", *options])
+
+
+def how_to_release(undone: Sequence[Version], target: str) -> str:
     """Return how to release the versions that an admin has undone; ``target`` is a VMID or a host's name."""
-    return (
-        "'nanny-ops hold remove PACKAGE' releases one. "
-        f"To install them all, run: nanny-ops patch {shlex.quote(target)} --include-held '*'"
-    )
+    command = release_command(undone[0], "--guest" if target.isdigit() else "--host", target)
+    if len(undone) == 1:
+        return f"To release it, run: {command}"
+    return f"Release each like this: {command}"
 
 
 def proof(guilty: Iterable[Version], *, broke_clone: bool) -> str:

@@ -1,7 +1,8 @@
 """The suspects of a team, and which of them each target leaves. Patches, plans, reports and the list of holds ask here.
 
 A target leaves its own suspects, and the versions that an admin has undone on it. The other targets leave a version
-that is blamed, or is in doubt on two targets, unless some target runs it well. A newer version is never held back.
+that is accused, in doubt on two targets, or undone on two, unless some target runs it well. A doubt and an undo do not
+add up, since each covers a whole patch, and most patches share a library. A newer version is never held back.
 That depends on no schedule, and goes on after the guest on which a suspect was found is destroyed.
 """
 
@@ -40,7 +41,7 @@ class Suspects:
         for history in self.histories.values():
             for version in history.suspects:
                 self.versions.setdefault(version, []).append(history)
-        shared = {version for version, found in self.versions.items() if len(found) > 1 or found[0].blames(version)}
+        shared = {version for version, found in self.versions.items() if _counts_for_all(version, found)}
         self._shared = shared - failure_history.proven(tx, team_id, shared) if shared else shared
         #: When a version has last become a suspect for all; an older check may not know that version.
         self.since = max(map(self._found_at, self._shared), default=EPOCH)
@@ -65,6 +66,11 @@ class Suspects:
         own = self.of(place)
         return held_versions.charge(version, [own] if version in own.held else self.versions[version])
 
+    def of_broken(self, place: Place) -> list[Version]:
+        """Return the versions that all targets leave for one that is still broken."""
+        own = self.of(place)
+        return [version for version in own.accused if version in self._shared] if own.damage else []
+
     def packages(self, place: Place) -> list[Version]:
         """Return the pending updates of packages that a target leaves."""
         return self.on(place, sorted({(row.name, row.candidate) for row in self._pending.get(place, ())}))
@@ -72,14 +78,16 @@ class Suspects:
     def unchecked(self, place: Place, found_after: datetime) -> list[Version]:
         """Return the suspects that may be pending on a target, although its last check has not listed their packages.
 
-        These are the new ones of other targets, and its own ones after a rollback or a restore.
+        These are its own ones after a rollback or a restore, and those of other targets that are new or whose target is
+        still broken.
         """
         own = self.of(place)
-        if self.since <= found_after and not own.held:
+        if self.since <= found_after and not own.held and not self._of_all_broken:
             return []
         status = patch_status_store.find(self._tx, *place)
-        after = max(found_after, (status and status.looked_at) or EPOCH)
-        found = [one for one in sorted(self._shared.difference(own.suspects)) if self._found_at(one) > after]
+        looked_at = (status and status.looked_at) or EPOCH
+        unseen = [one for one in sorted(self._shared.difference(own.suspects)) if self._found_at(one) > looked_at]
+        found = [one for one in unseen if self._found_at(one) > found_after or one in self._of_all_broken]
         if status is not None and (status.tried_at is None or status.body.get(CHECK_DUE)):
             found += own.held
         listed = {row.name for row in self._pending.get(place, ())}
@@ -112,5 +120,15 @@ class Suspects:
         return max(history.found_at(version) for history in self.versions[version])
 
     @cached_property
+    def _of_all_broken(self) -> set[Version]:
+        return {version for place in self.histories for version in self.of_broken(place)}
+
+    @cached_property
     def _pending(self) -> dict[Place, list[package_store.Package]]:
         return package_store.pending_named(self._tx, self._team_id, {name for name, _ in self.versions})
+
+
+def _counts_for_all(version: Version, histories: Collection[FailureHistory]) -> bool:
+    doubts = sum(version in one.search.pool for one in histories)
+    undos = sum(version in one.undone and version not in one.undone_here_only for one in histories)
+    return doubts > 1 or undos > 1 or any(version in one.accused for one in histories)

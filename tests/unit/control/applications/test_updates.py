@@ -184,3 +184,18 @@ def test_an_agent_that_may_not_update_images_still_patches_packages(site: Site, 
     record = site.record(next(job for job in reversed(site.sim.jobs) if job.machine.name == "db"))
     assert (record.mode, record.update_images, site.runs) == ("apply", False, {"test": ONE, "db": ONE, "wiki": TWO})
     assert record.exclude == ([] if cause == "too old" else ["image:other"])
+
+
+@pytest.mark.safeguard
+def test_an_image_that_an_admin_has_undone_waits_for_its_successor(site: Site) -> None:
+    site.check()
+    site.patch()
+    assert site.runs["db"] == TWO
+    site.runs["db"] = ONE
+    site.patch()
+    assert site.runs["db"] == ONE
+    site.newest = THREE
+    site.wait(25)
+    site.check()
+    site.patch()
+    assert site.runs["db"] == THREE

@@ -126,7 +126,7 @@ def test_the_report_of_a_schedule_that_waits_names_the_held_suspect(
     monkeypatch.setattr(simulated_fleet, "PatchReport", partial(PatchReport, rolled_back=True))
     night.machines["web1"].outcome = "rolled_back"
     night.add(rings=[{"names": ["web1"]}])
-    assert "openssl 3.0.2 is held back on 1 other target too" in " ".join(
+    assert "openssl 3.0.2, a security fix, is held back on web2" in " ".join(
         watch(site, night, HOUR + 300)[-1]["body"].split()
     )
 

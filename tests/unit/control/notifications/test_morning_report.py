@@ -224,7 +224,7 @@ def test_the_week_after_a_rollback_names_the_held_version_and_its_release(site: 
     sent = mails(site, fleet)[len(earlier) :]
     keep("held-back-7", sent, fleet)
     assert "cart 2 held back" in sent[-1]["title"]
-    assert "hold remove cart" in sent[-1]["body"]
+    assert "hold remove 'cart 2'" in sent[-1]["body"]
 
 
 def held_fleet(site: Site) -> Fleet:

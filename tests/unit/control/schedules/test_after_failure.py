@@ -286,7 +286,7 @@ def test_without_a_suspect_from_the_node_the_report_names_what_no_other_guest_ha
     fleet.night()
     fleet.publish("shop", "libxml", breaks=("shop",))
     fleet.guests["shop"].broken_by.discard(("libxml", 3))
-    assert "Suspect: shop 3 (a guess: no other target has that version)." in fleet.night()
+    assert "Suspect: shop 3 (a guess: no healthy target has that version)." in fleet.night()
 
 
 def test_a_package_that_was_blamed_wrongly_is_installed_once_the_real_cause_is_held_back(

@@ -3,6 +3,7 @@
 import html
 import json
 import re
+import shlex
 from collections.abc import Callable
 from datetime import datetime
 from typing import Any
@@ -124,6 +125,24 @@ def test_a_program_that_lists_holds_and_removes_each_releases_no_suspect(
     ]
     assert "cart 2 is still held for shop by nanny-ops" in cli("hold", "remove", "cart").stderr
     assert len(suspects(fleet)) == 1
+
+
+@pytest.mark.safeguard
+def test_the_advised_command_releases_an_undone_version_on_one_guest_and_no_other_hold(
+    sim: PackagedFleet, fleet: TestClient, cli: Cli
+) -> None:
+    sim.guests["shop"].broken_by.clear()
+    sim.schedule()
+    sim.run(6 * 3600)
+    for guest in sim.guests.values():
+        guest.has["libssl"] = 1
+    next_night(sim)
+    cli("hold", "add", "libssl", "--guest", "wiki", "--reason", "Mine.")
+    assert "hold remove 'libssl 2' --where " in cli("hold", "list").stderr
+    (advised,) = re.findall("nanny-ops (hold remove '[^']+' --guest 101)", sim.morning_report())
+    assert "run: nanny-ops hold remove 'libssl 2' --where shop" in cli(*shlex.split(advised)).stderr
+    left = fleet.get(f"{HOLDS}?suspects=true&active=true").json()["items"]
+    assert [(item["version"], item["applies_to"]) for item in left] == [("2", "shop"), ("", "wiki")]
 
 
 def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: TestClient, cli: Cli) -> None:

@@ -260,3 +260,16 @@ def test_an_installed_release_is_remembered_in_the_spelling_of_the_newest() -> N
     result = UpdaterResult(name="notes", old_version="1.0", version="1.1", has_run=True)
     (change,) = updater.changes(PatchReport(updater_results=[result]), status)
     assert change.version == "v1.1"
+
+
+@pytest.mark.safeguard
+def test_a_release_that_an_admin_has_undone_waits_for_its_successor(site: Site) -> None:
+    site.check()
+    site.patch()
+    site.runs["db"] = "1.0"
+    site.patch()
+    assert (site.runs, site.started) == ({"db": "1.0"}, ["db"])
+    site.newest = "1.2"
+    site.wait(7)
+    site.patch()
+    assert site.runs == {"db": "1.2"}

@@ -8,8 +8,10 @@ from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import event_text, rule
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.package_exception import ExceptionRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.schedules.site import DAY, HOUR
@@ -56,7 +58,7 @@ def test_without_a_check_in_between_the_next_night_leaves_the_versions_on_that_g
     (warning,) = warnings(fleet)
     assert warning.startswith("wiki: 2 updates held back after your rollback")
     assert "Security fixes among them: libssl." in warning
-    assert warning.endswith("nanny-ops patch 100 --include-held '*'")
+    assert warning.endswith("nanny-ops hold remove 'app 2' --guest 100")
 
 
 def test_a_hold_without_a_security_fix_raises_no_alarm_and_ends_with_a_newer_version(fleet: PackagedFleet) -> None:
@@ -114,3 +116,44 @@ def test_a_single_order_heeds_a_rollback_that_proxmox_ve_has_listed(fleet: Packa
     fleet.publish("vim")
     fleet.order("wiki")
     assert fleet.pending().get("wiki", []) == list(fleet.suspects()) == undone
+
+
+def test_a_users_hold_for_other_guests_does_not_silence_an_undone_security_fix(fleet: PackagedFleet) -> None:
+    fleet.call(hold_admin.add, ExceptionRequest(package="libssl", reason="Old.", scope="group", tag="legacy"))
+    go_back(fleet, *BOTH)
+    fleet.publish("vim")
+    fleet.run(7 * DAY)
+    first = fleet.last_report().sections[0]
+    assert first.heading == "Needs attention"
+    assert any("Security fixes among them: libssl." in item.lines for item in first.items)
+    assert "as you chose" not in fleet.morning_report()
+
+
+@pytest.fixture
+def broken(database: Database, now: datetime) -> PackagedFleet:
+    """wiki runs libssl 2 well. shop1 has got it with cart 2 and stays broken; its node has named no suspect."""
+    made = PackagedFleet(database, now, {"wiki": ["libssl"], "shop1": ["cart", "libssl"], "shop2": ["cart", "libssl"]})
+    made.guests["shop1"].has_snapshots = made.guests["shop1"].names_suspects = False
+    made.publish("libssl")
+    made.publish("cart", breaks=("shop1", "shop2"))
+    made.order("wiki")
+    made.order("shop1")
+    return made
+
+
+def test_an_undo_and_a_doubt_do_not_add_up(broken: PackagedFleet) -> None:
+    broken.roll_back("wiki")
+    broken.check()
+    assert broken.suspects()["libssl"].charge == "was rolled back by an admin on wiki"
+    broken.order("shop2")
+    assert broken.pending() == {"wiki": ["libssl"], "shop2": ["cart"]}
+
+
+def test_the_guess_of_a_broken_guest_is_listed_and_kept_from_a_guest_that_was_never_checked(
+    broken: PackagedFleet,
+) -> None:
+    broken.run(7 * DAY)
+    broken.run(0)  # the agents report
+    assert list(broken.suspects()) == ["cart"]
+    broken.order("shop2")
+    assert (broken.pending(), broken.guests["shop2"].rollbacks) == ({"shop2": ["cart"]}, [])
