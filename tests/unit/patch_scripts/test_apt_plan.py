@@ -105,3 +105,13 @@ def test_the_command_of_a_plain_upgrade_forbids_removals(tmp_path: Path, offered
 def test_a_repair_removes_a_package_only_on_order(tmp_path: Path, name: str, state: str, is_repaired: bool) -> None:
     text = f"attempt() {{ echo attempt; exit; }}\nwrite_configuration\n{state}\nrepair_dependencies gone || :"
     assert ("attempt" in on_system(tmp_path, {name: "Depends: gone"}, {}, text)) is is_repaired
+
+
+def test_no_essential_package_is_removed_even_if_apt_proposes_that(tmp_path: Path) -> None:
+    text = """
+    write_configuration; touch unneeded possible unrestricted
+    printf 'install\\nold-\\n' >command; simulate_words
+    may_remove || echo "$partly"
+    """
+    (refusal,) = on_system(tmp_path, {"old": "Essential: yes"}, {}, text)
+    assert refusal.endswith("they would remove old")

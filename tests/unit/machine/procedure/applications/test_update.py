@@ -115,3 +115,9 @@ def test_no_service_of_a_tag_gets_an_image_that_one_must_not_get(
     update.pull_images(context)
     assert [item.why for item in context.journal.facts.images_left] == ([why, why] if why else [])
     assert len(context.journal.facts.image_work) == (0 if why else 1)
+
+
+def test_outside_data_forbids_no_rollback_before_a_container_is_recreated(tmp_path: Path) -> None:
+    context = Play(tmp_path).context()
+    context.remember(image_work=[ProjectWork(project="shop", updates=[], has_outside_data=True)])
+    assert update.outside_data(context) == []
