@@ -12,6 +12,8 @@ import time
 import traceback
 from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import accumulate
 from multiprocessing import RawValue
 from typing import NoReturn
@@ -26,6 +28,13 @@ EFFORT = 8.0
 #: A test hangs if it takes this many CPU seconds beyond three times its own, or this many by the clock.
 HANGS_CPU, HANGS_WALL = 2, 90
 PASSED, FAILED, BROKEN = 0, 1, 2
+
+
+def renew_pools_after_fork() -> None:
+    """Let each child begin with empty thread pools: it inherits no thread, and would wait for one for ever."""
+    for pool in gc.get_objects():
+        if type(pool) is ThreadPoolExecutor:
+            os.register_at_fork(after_in_child=partial(pool.__init__, pool._max_workers))
 
 
 class Trial:
@@ -53,7 +62,9 @@ class Trial:
         self.modules = live_module.load({mutant.path for mutant in self.mutants})
         gc.freeze()
         self._record(session)
+        gc.unfreeze()
         gc.collect()
+        renew_pools_after_fork()
         gc.freeze()  # a child's collector would copy all memory
         for mutant in self.sample:
             self.report(mutant, self._catcher(mutant))
