@@ -70,8 +70,8 @@ class Outcome(StrEnum):
     )
     BLOCKED = (
         "blocked",
-        "A lock, another job, a reboot or missing quorum prevented it; nothing changed.",
-        "Order again later.",
+        "It could not begin; nothing changed.",
+        "Order again once the named cause is gone.",
     )
     EARLIER_FAILURE = (
         "earlier_failure",

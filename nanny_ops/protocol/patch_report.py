@@ -34,6 +34,8 @@ LeftIn = Literal["", "running", "stopped", "frozen", "gone", "unknown"]
 MAX_OBSTACLES = 5
 #: Addresses of a name server that are reported.
 MAX_DNS_ADDRESSES = 32
+#: By the name of a service, port, page or check: words such as ``up``, which are only compared with each other.
+Abilities = dict[Name, Annotated[list[Name], MaxLen(MAX_STEPS)]]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -299,6 +301,10 @@ class PatchReport:
     restarted: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     #: The enabled services that the probe ``services`` has found running before the change.
     boot_services: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
+    #: What each service, port, page and check was able to do when ``services`` last looked; empty before 0.6.0.
+    abilities: Annotated[Abilities, MaxLen(MAX_PATHS)] = field(default_factory=dict)
+    #: The abilities that went with each loss. A later report that has them again shows the repair.
+    lost_abilities: Annotated[Abilities, MaxLen(MAX_PATHS)] = field(default_factory=dict)
     #: How services, listening sockets, database clusters and probed pages differ from before; null if not compared.
     service_changes: Annotated[list[ServiceChange], MaxLen(MAX_STEPS)] | None = None
     #: Null without the probe ``services``, and from agents without the feature ``watch``.

@@ -210,6 +210,10 @@ class PlannedTarget:
     suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
+    #: Whether an earlier patch has left it in need of repair.
+    needs_repair: bool = False
+    #: Whether it is left out for its ``doubt``, unless that has ended by its turn.
+    is_left_out: bool = False
     #: What its last check has warned of in its updates, such as the new major version of a runtime.
     cautions: list[str] = field(default_factory=list)
     #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
@@ -351,6 +355,8 @@ class RolloutTarget:
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
+    #: Whether it needs repair at present, after this patch or another one.
+    needs_repair: bool = False
     #: From its patch, its reboot and the later probes; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
 

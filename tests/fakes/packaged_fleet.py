@@ -69,6 +69,8 @@ class Guest:
     #: What a bad version costs it, and whether its node still has the state from before that patch.
     loses: ServiceChange = FAILED
     has_baseline: bool = True
+    #: Agents before 0.6.0 do not.
+    reports_abilities: bool = False
     has_dead_repository: bool = False
     #: Versions whose script fails, and whether it is the one after the unpacking; then it is half installed.
     stops_at: dict[tuple[str, int], bool] = field(default_factory=dict)
@@ -215,6 +217,9 @@ class PackagedFleet(ScheduledFleet):
             outcome, changes = "quarantined", [] if spec.mode == "apply" else changes
         elif spec.mode == "apply" and new:
             outcome, found = self._install(job, guest, new, outcome, found)
+        if guest.reports_abilities and (spec.mode == "apply" or spec.verifies):
+            own = {guest.loses.name: ["ok"]}
+            found = replace(found, abilities=own if guest.is_healthy else {}, lost_abilities=own if found.losses() else {})
         if stops:
             outcome, found = "script_failed", _stopped(guest, *stops[0], found)
         if spec.rehearse and spec.mode == "apply" and new:

@@ -6,9 +6,10 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.activity import failures as standing_failures
-from nanny_ops.control.activity import order_history
+from nanny_ops.control.activity import order_history, repairs
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
+from nanny_ops.control.activity.repairs import NeededRepair
 from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.agents import agent_service
@@ -66,6 +67,7 @@ class Overview:
     schedules: list[Schedule]
     #: Upgrades that wait for a repair.
     waits: list[tuple[NamedOrder, RepairWait]]
+    repairs: list[NeededRepair]
     failures: list[NamedOrder]
     failure_count: int
     recent: list[NamedOrder]
@@ -113,6 +115,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         waits=_waits(tx, person),
         failures=order_history.with_names(tx, failures),
         failure_count=count,
+        repairs=repairs.needed(tx, person.teams),
         recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
         last_day=activity_store.count_by_status(tx, last_day),
         doubtful=order_history.with_names(tx, doubtful),

@@ -6,8 +6,9 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import order_history
+from nanny_ops.control.activity import order_history, repairs
 from nanny_ops.control.activity.order_history import NamedOrder
+from nanny_ops.control.activity.repairs import NeededRepair
 from nanny_ops.control.agents.agent_service import seen_by
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -45,6 +46,7 @@ class TargetDetail:
     packages: list[Package]
     holds: list[PackageException]
     orders: list[NamedOrder]
+    repair: NeededRepair | None
 
     def is_held(self, package: str) -> bool:
         """Return whether one of the holds matches a package, an application or an image."""
@@ -102,6 +104,7 @@ def _detail(
         history = order_history.visible(person, guest_id=guest.id)
     else:
         history = order_history.visible(person, target=target, agents=[agent.id for agent in members])
+    target_id = guest.id if guest else members[0].id
     return TargetDetail(
         team_id=person.chosen,
         agent=agent_on(tx, guest) if guest else next(iter(active), None),
@@ -110,6 +113,7 @@ def _detail(
         system=assessed.system,
         support=fleet_end_of_life.get_status(assessed.system, now.date(), end_of_life_store.fetched(tx)),
         packages=review_store.waiting(tx, [agent.id for agent in active], target),
-        holds=hold_list.of_target(tx, person.chosen, guest.id if guest else members[0].id, own, now),
+        holds=hold_list.of_target(tx, person.chosen, target_id, own, now),
         orders=order_history.page(tx, history, HISTORY)[0],
+        repair=next((one for one in repairs.needed(tx, [person.chosen]) if one.target_id == target_id), None),
     )

@@ -40,6 +40,8 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
         return True
     # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
     is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
+    if is_check and target is not None and target.orders.check == order.id:
+        return True  # it has looked for the repair of a loss that was told, and the report says what has followed
     if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
         return True
     return step_end.follows(end) in {*_TRIED_AGAIN, Next.AWAIT_LOCK}

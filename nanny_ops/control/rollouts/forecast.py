@@ -104,6 +104,8 @@ class Planner:
             estimate_source="history" if has_history else "default",
             held_back=held,
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
+            needs_repair=self._suspects.of(place).damage is not None,
+            is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
             cautions=[*self._return(machine), *_cautions(known, packages or [])] if policy.mode == "apply" else [],
             lacks=self._lacks(machine),
             images=images,
@@ -127,8 +129,9 @@ class Planner:
         """Return why a target may fail for a reason that is known already."""
         own = self._suspects.of(machine.place)
         if refusal := self._gate.refusal(machine):
-            may_be_repaired = own.damage and not own.is_hopeless
-            return f"{refusal} It is left out{' unless a check shows it healthy' if may_be_repaired else ''}."
+            if own.is_hopeless:
+                return f"{refusal} It is left out."
+            return f"{refusal} It is left out unless a check shows {'it' if own.damage else 'that member'} healthy."
         if doubt := self._gate.doubt(machine):
             return doubt
         if own.search.blamed or own.search.pool:

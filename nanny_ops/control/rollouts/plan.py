@@ -238,7 +238,9 @@ def _in_rings(
     divide = partial(rollout_ring.divide, strict=strict, own=own, canaries=canaries)
     if request.continues:
         doubted = {place for place, (_, planned) in by_place.items() if planned.doubt}
-        rings = rings_after_failure.divide(request.rings, targets, doubted, own, divide)
+        # The check that may show a repair has to precede the turn of the target's partners.
+        ordered = sorted(targets, key=lambda target: not by_place[target.place][1].needs_repair)
+        rings = rings_after_failure.divide(request.rings, ordered, doubted, own, divide)
     else:
         rings = divide(request.rings, targets)
     entries: list[Entry] = []

@@ -212,6 +212,9 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     services_before: list[str] | None = field(name="serving", default=None)
     #: The services that start at boot.
     boot_services: list[str] = field(default_factory=list)
+    #: Of the last look, and those that went with its losses; see ``health/abilities.py``.
+    abilities: dict[str, list[str]] = field(default_factory=dict)
+    lost_abilities: dict[str, list[str]] = field(default_factory=dict)
     #: The rows of the profile and of the fetched pages, the result of the watch and its differences; see :meth:`at`.
     profile_before: list[str] = field(default_factory=list)
     profile_after: list[str] = field(default_factory=list)
@@ -340,6 +343,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
 #: The fields that decide nothing, so that a job can go on without them. Any other one that cannot be read ends it.
 ONLY_REPORTED = frozenset(
     {
+        "abilities",
         "appliance",
         "applications",
         "boot_services",
@@ -351,6 +355,7 @@ ONLY_REPORTED = frozenset(
         "leftovers",
         "lock_left",
         "logs_at_repair",
+        "lost_abilities",
         "next_boot_remark",
         "node",
         "overridden",

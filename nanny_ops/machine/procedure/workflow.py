@@ -120,6 +120,8 @@ class Workflow:
             steps=context.journal.steps,
             probes=context.probes[:256],
             boot_services=facts.boot_services[:MAX_PATHS],
+            abilities=facts.abilities,
+            lost_abilities=facts.lost_abilities,
             service_changes=comparison.changes(context),
             watch=result.to_report(context),
             unreadable=readability.recorded(context),

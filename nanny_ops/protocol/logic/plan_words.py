@@ -121,7 +121,12 @@ def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
     how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
     waits = plan.request.min_age_hours and plan.request.policy.mode == "apply"
     none = "no updates that are old enough" if waits else "no updates at present"
-    return f"{done}{place}{how}: {_names(ring.targets, none)}."
+    sentences = []
+    if due := [target for target in ring.targets if not target.is_left_out]:
+        sentences.append(f"{done}{place}{how}: {_names(due, none)}.")
+    if left_out := [target.name for target in ring.targets if target.is_left_out]:
+        sentences.append(f"Only after a repair: {join(left_out)}.")
+    return " ".join(sentences)
 
 
 def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:

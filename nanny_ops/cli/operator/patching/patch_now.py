@@ -98,6 +98,8 @@ def now(
         if fail_on or not no_wait:
             ended = _follow(client, rollout.id, len(found), DOING | {"patch": CHECKING} if dry_run else DOING)
             code = _report(client, found, ended, fail_on, as_json=as_json)
+            if not (dry_run or as_json):
+                print_lines(_repairs(plan, ended, accepts_loss=accept_loss))
             if dry_run and not as_json:
                 _say_what_is_left(client, found, policy)
             raise typer.Exit(code)
@@ -221,6 +223,24 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
     else:
         show(rows, {}, as_json=True)
     return max(_worst_code(one, order, fail_on) for one, order in results)
+
+
+def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: bool) -> list[str]:
+    """Return what has become of each target that needed repair before this patch."""
+    damaged = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.needs_repair}
+    lines = []
+    for target in ended:
+        if (target.target, target.name) not in damaged:
+            if accepts_loss:
+                lines.append(f"{target.name} had no loss to accept.")
+        elif accepts_loss:
+            lines.append(f"The earlier loss of {target.name} is accepted, and needs no repair.")
+        elif target.needs_repair:
+            lines.append(f"{target.name} still needs repair: what an earlier patch broke was not seen to work.")
+            lines.append("'nanny-ops status' names the loss. If it is fine as it is, add --accept-loss.")
+        else:
+            lines.append(f"{target.name} is repaired: what an earlier patch broke works again.")
+    return lines
 
 
 def _worst_code(ended: RolloutTarget, order: PatchOperation | None, fail_on: str) -> int:

@@ -18,6 +18,7 @@ from nanny_ops.control.fleet.task import BACKUPS
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.agents.enrollment import LIMITED
 from nanny_ops.protocol.finding import headline
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -69,6 +70,7 @@ def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
     return [
         *_outages(fleet),
         *_agents_out_of_service(fleet),
+        *_repairs(fleet),
         *_failed_work(fleet),
         *_urgent_cves(fleet.cves),
         *_security_updates(fleet, guests),
@@ -124,6 +126,17 @@ def _agents_out_of_service(fleet: Overview) -> Iterator[Item]:
     for agent, reason in paused[:FIRST_FEW]:
         yield Item("bad", _url_of(agent), f"Orders on {short(agent.hostname)} are paused after failures", reason)
     yield from _more(paused, "bad", AGENTS, "paused nodes")
+
+
+def _repairs(fleet: Overview) -> Iterator[Item]:
+    """Yield each target that needs repair, unless its harmful patch is still in the list."""
+    listed = {row.order.id for row in (*fleet.failures, *fleet.doubtful[:MAX_SHOWN])}
+    repairs = [repair for repair in fleet.repairs if repair.order_id not in listed]
+    for repair in repairs[:FIRST_FEW]:
+        url = f"{AGENTS if repair.is_host else GUESTS}/{repair.target_id}"
+        yield Item("bad", url, f"{short(repair.name)} needs repair", repair.text, repair.since)
+    if others := [short(repair.name) for repair in repairs[FIRST_FEW:]]:
+        yield Item("bad", GUESTS, f"More that need repair: {len(others)}", f"{plan_words.join(others)}.")
 
 
 def _failed_work(fleet: Overview) -> Iterator[Item]:

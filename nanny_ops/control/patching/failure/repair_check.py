@@ -15,7 +15,7 @@ from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store, patch_store
-from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES
+from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, WATCH
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -26,16 +26,24 @@ def with_probes(tx: Tx, damage: Damage, spec: PatchSpec, agent: Agent | None) ->
     """Return a spec whose dry run looks for what was lost.
 
     A page or a crash loop has no probe. For these the node compares the target with its state before the harmful patch.
+    A node without that state still reports the abilities of the target.
     """
     if agent is None or DRY_RUN_PROBES not in agent.features:
         return spec
     probes = [*msgspec.convert(damage.probes, list[Probe]), *damage.own_probes]
     probes += [probe for probe in spec.probes if probe.kind in STATELESS and probe not in probes]
-    patch = order_store.find(tx, damage.order_id) if damage.needs_comparison else None
-    if patch is not None and not patch_upgrade.is_upgrade(patch) and carried_baseline.can_check(tx, patch, agent):
+    if damage.needs_comparison and _can_look(tx, damage, agent):
         probes.insert(0, Probe(kind="services"))
-        spec = replace(spec, verifies=patch.id)
+        spec = replace(spec, verifies=damage.order_id)
     return replace(spec, probes=probes[:MAX_PROBES], dry_run_probes=bool(probes))
+
+
+def _can_look(tx: Tx, damage: Damage, agent: Agent) -> bool:
+    """Return whether the probe ``services`` can show the repair on the node of an agent."""
+    if damage.abilities and WATCH in agent.features:
+        return True
+    patch = order_store.find(tx, damage.order_id)
+    return patch is not None and not patch_upgrade.is_upgrade(patch) and carried_baseline.can_check(tx, patch, agent)
 
 
 def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
@@ -51,7 +59,8 @@ def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
     if any(change.name in damage.lost for change in report.losses()):
         return False
     is_as_before = report.watch is not None and report.watch.result == "healthy"
-    if (damage.is_visible or is_as_before) and damage.passes_own_probes(report):
+    is_back = damage.has_abilities_back(report) if damage.abilities and damage.needs_comparison else damage.is_visible
+    if (is_back or is_as_before) and damage.passes_own_probes(report):
         return True
     return _was_rolled_back(tx, damage, check) or _is_behind_patch(tx, damage, check)
 

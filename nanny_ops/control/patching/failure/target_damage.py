@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Any, Self
 
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.protocol.logic import health
-from nanny_ops.protocol.patch_report import PatchReport, ServiceChange
+from nanny_ops.protocol.patch_report import Abilities, PatchReport, ServiceChange
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 from nanny_ops.protocol.verdict import TargetVerdict
 
@@ -27,6 +28,8 @@ class Damage:
     excused: list[str] = field(default_factory=list)
     #: The names of the services, ports and pages that were lost; empty if a release before 0.6.0 has stored it.
     lost: list[str] = field(default_factory=list)
+    #: The abilities that went with the losses; empty unless they can take the place of a comparison for all of them.
+    abilities: Abilities = field(default_factory=dict)
     #: The names of the admin's own probes that have failed, and then all of theirs that a dry run can repeat.
     failed_probes: list[str] = field(default_factory=list)
     own_probes: list[Probe] = field(default_factory=list)
@@ -42,6 +45,7 @@ class Damage:
         lost = [change for report in reports for change in report.service_changes or () if change.lost]
         probes = list(filter(None, map(_probe, {change.name: change for change in lost}.values())))
         units = [{"kind": "unit", "unit": name} for name in reports[-1].boot_services if UNIT.fullmatch(name)]
+        abilities = _merged([report.lost_abilities for report in reports])
         return cls(
             order_id=order_id,
             text=" ".join(verdict.headlines()),
@@ -49,6 +53,7 @@ class Damage:
             is_visible=not lost or (bool(probes) and _UNSEEN.isdisjoint(change.how for change in lost)),
             excused=sorted(excused),
             lost=sorted({change.name for change in lost}),
+            abilities=abilities if all(change.name in abilities or _is_probed(change) for change in lost) else {},
             failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
             own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
         )
@@ -60,13 +65,25 @@ class Damage:
 
     def adding(self, later: Self) -> Self:
         """Return the damage after a further patch has done harm; that one has never seen the earlier losses."""
+        are_complete = all(damage.abilities or not damage.needs_comparison for damage in (self, later))
         return replace(
             self,
             probes=[*self.probes, *(probe for probe in later.probes if probe not in self.probes)][:MAX_PROBES],
             is_visible=self.is_visible and later.is_visible,
             lost=sorted({*self.lost, *later.lost}),
+            abilities=_merged([self.abilities, later.abilities]) if are_complete else {},
             failed_probes=sorted({*self.failed_probes, *later.failed_probes}),
             own_probes=[*self.own_probes, *(probe for probe in later.own_probes if probe not in self.own_probes)],
+        )
+
+    def describe(self, broken_at: datetime) -> str:
+        """Return its text as a quotation, since that speaks of the night of the patch as the present."""
+        return f'No check has shown a repair since its patch of {broken_at:%Y-%m-%d}, which reported: "{self.text}"'
+
+    def has_abilities_back(self, report: PatchReport) -> bool:
+        """Return whether a report has all abilities that were lost; that needs no baseline, and holds on any node."""
+        return bool(self.abilities) and all(
+            set(lost).issubset(report.abilities.get(name, ())) for name, lost in self.abilities.items()
         )
 
     def passes_own_probes(self, report: PatchReport) -> bool:
@@ -78,8 +95,25 @@ class Damage:
 
         Passing alone shows nothing, since a patch compares its target with the broken state in which it found that.
         """
-        are_running = all(probe.get("unit") in patch.boot_services for probe in self.probes)
-        return are_running and not self.needs_comparison and self.passes_own_probes(patch)
+        seen = set(patch.boot_services)
+        if self.has_abilities_back(patch):
+            seen.update(self.abilities)
+        elif self.needs_comparison:
+            return False
+        probed = {probe.get("unit") or f"tcp/{probe['port']}" for probe in self.probes}
+        return probed <= seen and self.passes_own_probes(patch)
+
+
+def _merged(parts: Sequence[Abilities]) -> Abilities:
+    merged: Abilities = {}
+    for part in parts:
+        for name, abilities in part.items():
+            merged[name] = sorted({*merged.get(name, ()), *abilities})
+    return merged
+
+
+def _is_probed(change: ServiceChange) -> bool:
+    return change.how not in _UNSEEN and _probe(change) is not None
 
 
 def _probe(change: ServiceChange) -> dict[str, Any] | None:

@@ -50,6 +50,11 @@ async def rows(visit: Visit, schedule: Schedule) -> list[Row]:
 
 
 def _planned(plan: RolloutPlan, ring: PlannedRing, target: PlannedTarget) -> Row:
+    if target.is_left_out:
+        updates = _updates(target)
+        return Row(
+            name=target.name, node=target.node, turn="left out", tone="warn", updates=updates, notes=[target.doubt]
+        )
     installs = plan.request.policy.mode == "apply"
     turn = "patch" if installs else "dry run"
     if target.canary and ring is not plan.rings[-1]:

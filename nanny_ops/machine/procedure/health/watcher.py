@@ -10,8 +10,8 @@ from dataclasses import asdict, replace
 from nanny_ops.diagnosis import profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_query
+from nanny_ops.machine.procedure.health import abilities, carrying, dns_port, evidence, fetching, look, result, shell
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import carrying, dns_port, evidence, fetching, look, result, shell
 from nanny_ops.machine.procedure.health.asking import caller, coverage, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
@@ -52,14 +52,17 @@ class Watcher:
         changed = self._baseline.packages if self._baseline and stage == "after" and not context.job.dry_run else ()
         self._must_prove = any(map(ENGINE.fullmatch, changed))
         self.health: Health = probe_checks.unknown(NO_BASELINE)
+        # A check that has nothing to compare with still looks once, since that can show a repair.
+        is_uncompared = self._baseline is None and bool(context.plan.verifies)
+        self._needs_first_look = self._is_wanted and (stage == "before" or is_uncompared)
         if self._baseline and self._baseline.unread:
             self._end_without_look(f"Its services could not be read before the patch. {self._baseline.unread}")
-        elif self._baseline is None and self._is_wanted and context.plan.verifies:
+        elif self._is_wanted and is_uncompared:
             self._end_without_look(NOT_ON_THIS_NODE)
 
     def queries(self) -> list[Query]:
         """Return the queries of the next look; none once the result is known."""
-        if self._stage == "before" and self._is_wanted:
+        if self._needs_first_look:
             return look.queries(None)
         if self._judgement is None or self._judgement.result:
             return []
@@ -70,7 +73,7 @@ class Watcher:
         if not answers:
             return
         context, judgement = self._context, self._judgement
-        if judgement is None:
+        if judgement is None or self._needs_first_look:
             self._see_first(answers)
             return
         try:
@@ -112,8 +115,10 @@ class Watcher:
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
-        self.health = True, ""
-        self._keep_baseline(seen)
+        self._context.remember(abilities=abilities.of(seen))
+        if self._stage == "before":
+            self.health = True, ""
+            self._keep_baseline(seen)
 
     def _find_baseline(self) -> Baseline | None:
         """Return the state to compare with: from the job's journal, or for a later check that of its patch."""
@@ -235,6 +240,7 @@ class Watcher:
         ]
         if judgement.result == "unknown" and not changes:  # an empty list would say that all is as before
             changes = None
+        self._keep_abilities(judgement)
         rows = last.profile_rows if last else []
         if self._stage == "after":
             context.remember(watch_after=watch, changes_after=changes, profile_after=rows)
@@ -243,6 +249,16 @@ class Watcher:
         if self._baseline is not None and self._stage == "after":
             self._collect_evidence(self._baseline, judgement)
             self._store_baseline(self._baseline, judgement)
+
+    def _keep_abilities(self, judgement: Judgement) -> None:
+        """Record the abilities of the last look, unless that is an earlier watch's."""
+        course = judgement.course
+        if course.last is None or course.last_at is None:
+            self._context.remember(abilities={})
+            return
+        names = [change.item.name for change in judgement.changes[:MAX_STEPS] if change.lost]
+        lost = abilities.lost(course.before, course.last, names)
+        self._context.remember(abilities=abilities.of(course.last), lost_abilities=lost)
 
     def _collect_evidence(self, baseline: Baseline, judgement: Judgement) -> None:
         """Save the logs of the failing services, and name the suspects."""

@@ -5,6 +5,8 @@ from datetime import datetime
 
 import pytest
 
+from nanny_ops.control.notifications import step_event
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.patching.failure.target_damage import Damage
@@ -74,6 +76,22 @@ def test_without_the_earlier_state_only_a_restore_shows_the_repair_of_a_page(fle
     wiki.has, wiki.is_healthy = {"libssl": 1, "vim": 1}, True
     night(fleet)
     assert (fleet.history("wiki").damage, fleet.pending()["wiki"]) == (None, ["libssl"])
+
+
+@pytest.mark.parametrize("is_repaired", [True, False])
+def test_a_night_sees_a_repair_without_the_earlier_state_and_before_the_turn_of_a_partner(
+    database: Database, now: datetime, is_repaired: bool
+) -> None:
+    fleet = PackagedFleet(database, now, {"git": ["vim"], "wiki": ["libssl"]}, git="service-a", wiki="service-a")
+    wiki = fleet.guests["wiki"]
+    wiki.loses, wiki.has_snapshots, wiki.has_baseline, wiki.reports_abilities = PAGE, False, False, True
+    fleet.publish("libssl", "vim", breaks=("wiki",))
+    patch_wiki(fleet)
+    wiki.is_healthy = is_repaired
+    report = night(fleet)
+    assert ("left out" not in report, not fleet.pending()) == (is_repaired, is_repaired)
+    check = next(job.order.id for job in fleet.jobs if job.order.request.get("verifies"))
+    assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, check))), "no mail of its own"
 
 
 def test_a_single_order_right_after_a_restore_leaves_the_suspect(fleet: PackagedFleet) -> None:
