@@ -217,9 +217,7 @@ class PackagedFleet(ScheduledFleet):
             outcome, changes = "quarantined", [] if spec.mode == "apply" else changes
         elif spec.mode == "apply" and new:
             outcome, found = self._install(job, guest, new, outcome, found)
-        if guest.reports_abilities and (spec.mode == "apply" or spec.verifies):
-            own = {guest.loses.name: ["ok"]}
-            found = replace(found, abilities=own if guest.is_healthy else {}, lost_abilities=own if found.losses() else {})
+        found = _with_abilities(guest, spec, found)
         if stops:
             outcome, found = "script_failed", _stopped(guest, *stops[0], found)
         if spec.rehearse and spec.mode == "apply" and new:
@@ -267,6 +265,13 @@ class PackagedFleet(ScheduledFleet):
         guest.has |= new
         guest.is_healthy &= not bad
         return "unhealthy" if bad else outcome, found
+
+
+def _with_abilities(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:
+    if not (guest.reports_abilities and (spec.mode == "apply" or spec.verifies)):
+        return found
+    own = {guest.loses.name: ["ok"]}
+    return replace(found, abilities=own if guest.is_healthy else {}, lost_abilities=own if found.losses() else {})
 
 
 def _checked(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:

@@ -20,7 +20,7 @@ from nanny_ops.control.fleet import agent_problem, fleet, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
-from nanny_ops.control.notifications import heartbeat
+from nanny_ops.control.notifications import heartbeat, step_event
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
@@ -99,6 +99,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     tasks = fleet.tasks(tx, person, MAX_TASKS, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
     doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
+    doubtful = [order for order in doubtful if not step_event.is_repair_check(tx, order)]
     stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
     halts = _halts(tx, stopped, {order.id for order in (*failures, *doubtful[:MAX_SHOWN])})
     unpatched = {key for team_id in person.teams for key in schedule_cover.unpatched_by_choice(tx, team_id, now)}

@@ -36,15 +36,21 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     if target is not None and target.state == "failed" and target.order_id == order.id:
         return False
     end = patch_verdict.end_of(tx, order)
-    if end in _DOUBTFUL:
+    if end in _DOUBTFUL or is_repair_check(tx, order):
         return True
     # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
     is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
-    if is_check and target is not None and target.orders.check == order.id:
-        return True  # it has looked for the repair of a loss that was told, and the report says what has followed
     if is_check and order.outcome not in GOOD and _is_healthy(tx, order):
         return True
     return step_end.follows(end) in {*_TRIED_AGAIN, Next.AWAIT_LOCK}
+
+
+def is_repair_check(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order has only looked, before a patch, for the repair of a loss that is known already."""
+    if order.kind != "patch" or not order.request_as(PatchSpec).dry_run_probes:
+        return False
+    target = _target(tx, order)
+    return target is not None and target.orders.check == order.id
 
 
 def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:

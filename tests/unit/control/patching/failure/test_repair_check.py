@@ -5,10 +5,10 @@ from datetime import datetime
 
 import pytest
 
-from nanny_ops.control.notifications import step_event
-from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.notifications import step_event
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, ServiceChange
