@@ -14,7 +14,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import held_versions, next_steps
-from nanny_ops.control.patching.spec import PatchSummary
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.target_item import package_lines
@@ -144,6 +144,10 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     if patch and verdict and (verdict.breakage or verdict.marks()):
         headlines = next_steps.headlines(tx, patch, verdict)
         happened, first = happened + _but(verdict), [*headlines, *verdict.further()]
+        if patch.outcome in GOOD and patch.request_as(PatchSpec).verifies:  # its own outcome speaks only of updates
+            happened = (
+                "health unknown after its patch" if verdict.level == "unknown" else "needs attention after its patch"
+            )
         if verdict.breakage:
             kept = len(headlines)
             lines = [] if patch.outcome == Outcome.ROLLED_BACK and next_steps.goes_on(tx, patch) else lines
