@@ -67,7 +67,7 @@ def test_cve_is_closed_only_after_affected_services_restart(exposed: CveSite) ->
 def test_a_fix_is_effective_from_the_restart_and_not_from_the_check_before(exposed: CveSite, how: str) -> None:
     exposed.check("g100", NEW, stale={"nginx.service": ["libssl3"]})
     exposed.now += 50 * HOUR
-    order: Any = SimpleNamespace(agent_id="agent-pve1", target="lxc:100")
+    order: Any = SimpleNamespace(agent_id="agent-pve1", target="lxc:100", guest_id=None)
 
     def restart(tx: Tx) -> None:
         kept = patch_status_store.find(tx, *status_update.place(tx, order))
@@ -131,7 +131,7 @@ def test_a_fix_stays_unknown_until_a_reboot_if_processes_cannot_be_read(exposed:
     place = row.scope, row.target
     assert "It is unknown" in exposed.database.read_now(lambda tx: fixes.doubt(tx, place, A, exposed.now))
     exposed.now += HOUR
-    order: Any = SimpleNamespace(agent_id="agent-pve1", target="lxc:100")
+    order: Any = SimpleNamespace(agent_id="agent-pve1", target="lxc:100", guest_id=None)
 
     def reboot_and_check(tx: Tx) -> None:
         status_update.after_reboot(tx, order, exposed.now)
