@@ -25,7 +25,7 @@ from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFail
 from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.rollout import FINAL_STATES, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.rollout import FINAL_STATES, Rollout, RolloutPlan, RolloutTarget
 
 DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the probes."}
 #: The options that the short help only names.
@@ -103,6 +103,10 @@ def now(
             if dry_run and not as_json:
                 _say_what_is_left(client, found, policy)
             raise typer.Exit(code)
+    _show_started(rollout, as_json=as_json)
+
+
+def _show_started(rollout: Rollout, *, as_json: bool) -> None:
     if as_json:
         show_one(asdict(rollout), as_json=True)
     else:
