@@ -138,6 +138,13 @@ def test_a_vm_that_somebody_stops_during_its_boot_is_neither_started_nor_rolled_
     assert not any("is rolled back to" in line for line in night.story)
 
 
+def test_the_next_report_still_asks_for_attention_to_a_guest_that_cannot_start() -> None:
+    scenario = Scenario(guests=PLAIN, harms={"wiki": Harm.DOES_NOT_START}, without_snapshots=("wiki",))
+    nights = played(scenario, next_night=True)
+    assert ("wiki", Verdict.DOWN) in verdicts(nights)
+    assert nights.broken == []
+
+
 def test_a_pool_that_runs_short_during_a_patch_costs_no_disk_and_is_told() -> None:
     short = Fault(Trouble.METADATA, "wiki", 10, is_aimed=True, seconds=ALL_NIGHT)
     night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.SERVICE_FAILS}, faults=(short,)))

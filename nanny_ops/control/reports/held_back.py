@@ -4,11 +4,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import request_of
@@ -83,7 +85,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     pending = {
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
-    found = HeldItems()
+    found = HeldItems(of_targets=_stopped_and_broken(tx, subject, suspects))
     spared: dict[tuple[Version, str], list[str]] = {}
     fixes: set[Version] = set()
     for target in targets:
@@ -103,6 +105,27 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
             spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
     found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
     return found
+
+
+def _stopped_and_broken(tx: Tx, subject: Subject, suspects: Suspects) -> dict[tuple[str, str], ReportItem]:
+    """Return the items of broken guests that the plan has left out as stopped, since they may be unable to start."""
+    left_out = results.intended(tx, subject)
+    items = {}
+    for (scope, target), own in suspects.histories.items():
+        key = target_key.parse(target)
+        if not own.damage or not key.vmid:
+            continue
+        guest = proxmox_store.known_guest(tx, scope, int(key.vmid))
+        if guest is None or left_out.get((target, guest.name)) != "stopped":
+            continue
+        items[target, guest.name] = ReportItem(
+            name=guest.name,
+            status="not running, needs repair",
+            tone="bad",
+            lines=[f"Since its patch of {own.broken_at:%Y-%m-%d}: {own.damage.text}"],
+            advice=f"Repair it, or roll it back. If it is to stay stopped, run 'nanny-ops guest exclude {key.vmid}'.",
+        )
+    return items
 
 
 def _of_target(
