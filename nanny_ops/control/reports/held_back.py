@@ -122,7 +122,7 @@ def _stopped_and_broken(tx: Tx, subject: Subject, suspects: Suspects) -> dict[tu
             name=guest.name,
             status="not running, needs repair",
             tone="bad",
-            lines=[f"Since its patch of {own.broken_at:%Y-%m-%d}: {own.damage.text}"],
+            lines=[own.damage.describe(own.broken_at)],
             advice=f"Repair it, or roll it back. If it is to stay stopped, run 'nanny-ops guest exclude {key.vmid}'.",
         )
     return items
