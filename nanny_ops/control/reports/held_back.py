@@ -143,7 +143,7 @@ def _of_target(
         is_told = own.damage.order_id in target.orders.ids()  # by the item of its failure in this report
         if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
             return
-        lines = [f"Since its patch of {own.broken_at:%Y-%m-%d}: {own.damage.text}"]
+        lines = [own.damage.describe(own.broken_at)]
         advice = "Repair it, or roll it back."
         if is_left_out:
             advice = "It gets no updates until you repair it, which each run checks, or roll it back."
