@@ -24,6 +24,8 @@ def site(tmp_path: Path) -> Iterator[tuple[str, SimulatedFleet]]:
     sim.machines["mail"].outcome = "rolled_back"
     sim.start(name="January", rings=[*rollout_site.CANARY, {"percent": 80}])
     sim.run(200)
+    for machine in sim.machines.values():  # the version that was rolled back is held, and would be in no plan
+        machine.packages = {"openssl": "3.0.3"}
     sim.start(policy={"mode": "dry-run"})
     sim.run(100)
     sim.start(name="February", rings=rollout_site.CANARY, reboot="if-required", approvers=1)
@@ -48,7 +50,7 @@ def test_approve_pause_and_halt(site: tuple[str, SimulatedFleet], open_console: 
     sim.add_cluster("near", ["near1"], {"newcomer": ""})
     page.get_by_role("link", name="Review plan").click()
     page.get_by_role("cell", name="newcomer").first.wait_for()
-    page.get_by_role("cell", name="3.0.2").wait_for()
+    page.get_by_role("cell", name="3.0.3").wait_for()
     check_page(page, "rollout-plan")
     viewer.goto(page.url.removesuffix("/plan"))
 
