@@ -79,3 +79,10 @@ def test_neither_an_empty_patch_nor_a_new_schedule_ends_a_failure() -> None:
     nights = played(LEFT_BROKEN)
     assert nights.damaged == {"wiki"}
     assert nights.broken == []
+
+
+def test_a_suspect_that_a_sound_guest_leaves_is_told_only_by_the_report() -> None:
+    story = played(replace(LEFT_BROKEN, offered=(LIBRARY, "tzdata"), harms={"wiki": Harm.LIBRARY_BREAKS})).story
+    mails = [entry for entry in story if " MAIL " in entry and "is held back" in entry]
+    assert mails
+    assert [mail for mail in mails if "nightly:" not in mail.partition("\n")[0]] == []

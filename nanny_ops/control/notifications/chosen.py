@@ -1,6 +1,10 @@
-"""What an admin has held back is no reason for a message to a person; the report has a line for it."""
+"""What an admin has held back is no reason for a message to a person; the report has a line for it.
+
+Neither is a suspect that a patch has left, if the person gets the report of that run.
+"""
 
 from collections import Counter
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
@@ -8,6 +12,7 @@ from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
@@ -15,13 +20,18 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.rollout import MAX_TARGETS
 
 
-def without_holds(tx: Tx, team_id: str, record: Record, settings: Settings, now: datetime) -> Record:
+def without_holds(
+    tx: Tx, team_id: str, record: Record, settings: Settings, now: datetime, *, has_report: bool
+) -> Record:
     """Return the record of an event as the rules of a person's target are to judge it."""
     kind, detail = record["kind"], record["detail"]
     if kind == "patch.ended" and detail.get("verdict") == "warning":
         patch = order_store.find(tx, detail["operation_id"])
         if patch is not None:
             held = ChosenHolds(tx, [team_id], settings, now).on(patch.agent_id, patch.target)
+            if has_report:
+                suspects = [hold.name for hold in patch.request_as(PatchSpec).held_back]
+                held = replace(held, security=[*held.security, *suspects])
             detail = {**detail, "verdict": held.without(patch_verdict.of(patch)).level}
     elif kind == "rollout.ended" and detail.get("verdict_counts", {}).get("warning"):
         counts = Counter(detail["verdict_counts"])

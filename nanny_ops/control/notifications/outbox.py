@@ -66,7 +66,9 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
         report, record = reports.get(work.id) if work else None, rule.with_plan(tx, target, event)
         # A person needs no second mail on the end of the work that a report is about; a program may.
         is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
-        judged = chosen.without_holds(tx, target.team_id, record, settings, now) if target.type == "apprise" else record
+        judged = record
+        if target.type == "apprise":
+            judged = chosen.without_holds(tx, target.team_id, record, settings, now, has_report=work is not None)
         if rule.wants(tx, target, judged) and not is_in_report and not watched.spares_event(tx, target, record):
             messages.append(message.of_event(tx, event, record, address))
         if work and report and event is last[work.id][1]:
