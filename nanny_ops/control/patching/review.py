@@ -133,6 +133,8 @@ def of_batch(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime)
     for item in planned.skipped:
         left_out.setdefault(f"It is not patched. {item.reason}", []).append(item.name)
     review.warnings = [*warning_lines(left_out), *planned.warnings]
+    if not plan.orders and any(item.why == "refused" for item in planned.skipped):
+        return review  # where patches are not allowed, the list is the purpose of a dry run
     _follow_plan(tx, review, plan, due)
     return review
 

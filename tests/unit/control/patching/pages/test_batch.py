@@ -2,9 +2,13 @@
 
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
+from nanny_ops.protocol.agents.policy import PolicyReport
 from tests.support.console_site import Reporter
 from tests.support.form_fields import fields_of
 from tests.support.operator_client import submit
+from tests.unit.control.batch_site import TEAM
 
 
 def test_only_what_was_reviewed_is_ordered(console: TestClient, fleet: TestClient) -> None:
@@ -76,6 +80,15 @@ def test_the_review_offers_no_patch_of_an_excluded_guest(console: TestClient, fl
     page = console.get(review_of_web1(console, fleet)).text
     assert "web1: It is not patched. It is left alone" in page
     assert 'value="apply"' not in page
+
+
+def test_the_review_lists_the_updates_where_patches_are_not_allowed(console: TestClient, fleet: TestClient) -> None:
+    control, policy = fleet.app.state.control, PolicyReport(file="policy.toml", modes=["dry-run"])
+    control.database.write_now(lambda tx: policies.ingest(tx, HostAgent("a1", TEAM, "pve1"), policy, control.clock()))
+    page = console.get(review_of_web1(console, fleet)).text
+    assert "zlib" in page
+    assert "web1: It is not patched." in page
+    assert "nothing to install" not in page
 
 
 def test_the_question_names_a_guest_that_its_schedule_leaves_out(console: TestClient, fleet: TestClient) -> None:
