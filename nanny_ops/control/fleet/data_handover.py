@@ -25,6 +25,7 @@ from nanny_ops.control.fleet.store import (
 )
 from nanny_ops.control.fleet.store.proxmox_store import Node
 from nanny_ops.control.guests import succession
+from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.protocol.agents.enrollment import OFFLINE_AFTER
 from nanny_ops.protocol.text.clock import EPOCH, SECOND
@@ -161,9 +162,10 @@ def move(tx: Tx, agent_id: str, cluster_pk: str | None) -> None:
     former = proxmox_store.cluster_of(tx, agent_id)
     if former == cluster_pk:
         return
-    proxmox_store.join(tx, agent_id, cluster_pk)
     if former is not None:
+        record_store.keep_orders(tx, agent_id)
         patch_status_store.follow(tx, former, cluster_pk or agent_id, agent_id)
+    proxmox_store.join(tx, agent_id, cluster_pk)
 
 
 def merge_scope(tx: Tx, old: str, new: str, cluster_pk: str | None, now: datetime) -> None:

@@ -8,6 +8,7 @@ and one alone leaves the case unclear.
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from math import inf
 
 from nanny_ops.control.guests.signs import Signs
 from nanny_ops.protocol.pve.guest import GuestTasks
@@ -36,6 +37,8 @@ class Known:
     signs: Signs
     #: Whether it is no longer where it was.
     has_left: bool = False
+    #: The second at which it was found gone, if that was before this report.
+    gone_at: float = inf
     #: Whether it was last under this VMID, and whether in this cluster.
     has_vmid: bool = False
     is_near: bool = True
@@ -43,7 +46,7 @@ class Known:
 
 @dataclass(frozen=True)
 class Decision:
-    """An identity, with the ids of the guests that it refers to; for a new guest, those that it resembles."""
+    """An identity, with the ids of the guests that it refers to, and then of those that it only resembles."""
 
     identity: Identity
     others: tuple[str, ...] = ()
@@ -66,6 +69,11 @@ class _Evidence:
     origin: str
 
     @property
+    def is_made_anew(self) -> bool:
+        """Return whether a task shows that it is no restore; what follows a destruction without a task is a clone."""
+        return self.origin == "created" or (self.origin == "destroyed" and self.known.has_vmid)
+
+    @property
     def weight(self) -> int:
         """Return the number of signs that it is that guest. A restore or the VMID only supports another sign."""
         is_unchanged_in_place = self.known.has_vmid and not self.differing
@@ -80,7 +88,8 @@ def decide(signs: Signs, tasks: GuestTasks, known: Sequence[Known]) -> Decision:
         if _has_stayed(evidence):
             went_back = evidence.origin == "restored" or tasks.rolled_back_at > evidence.known.signs.since
             return Decision(Identity.SET_BACK if went_back else Identity.SAME, (evidence.known.id,))
-    if matches := [evidence for evidence in compared if evidence.weight >= 2 and evidence.origin != "created"]:
+    compared = [evidence for evidence in compared if not _is_superseded(evidence, compared)]
+    if matches := [evidence for evidence in compared if evidence.weight >= 2 and not evidence.is_made_anew]:
         return _of_matches(matches)
     if possible := [evidence for evidence in compared if _is_possible(evidence)]:
         return Decision(Identity.UNCLEAR, _ids(possible))
@@ -108,11 +117,27 @@ def _compare(signs: Signs, tasks: GuestTasks, known: Known) -> _Evidence:
 
 def _has_stayed(evidence: _Evidence) -> bool:
     """Return whether a guest has kept its VMID throughout. It may have a new name or new hardware, but not both."""
-    if not evidence.known.has_vmid or evidence.known.has_left or evidence.origin in {"created", "destroyed"}:
+    if not evidence.known.has_vmid or evidence.known.has_left or evidence.is_made_anew:
         return False
     if evidence.agreeing:
         return True
     return not evidence.differing > {"name"}
+
+
+def _is_superseded(evidence: _Evidence, compared: Sequence[_Evidence]) -> bool:
+    """Return whether a guest that is gone has been outlived by one with its signs, or by its own original.
+
+    Test restores and rebuilds leave such records, and what the admin has said last is on the other one.
+    """
+    old = evidence.known
+    if not old.has_left:
+        return False
+    for other in compared:
+        is_as_similar = other.agreeing >= evidence.agreeing and other.known.is_near >= old.is_near
+        is_in_line = other.known.has_left or other.known.id == old.signs.copy_of
+        if is_as_similar and is_in_line and other.known.gone_at > old.gone_at:
+            return True
+    return False
 
 
 def _of_matches(matches: Sequence[_Evidence]) -> Decision:
@@ -124,7 +149,8 @@ def _of_matches(matches: Sequence[_Evidence]) -> Decision:
     if not (match.known.has_left or match.known.has_vmid):
         return Decision(Identity.COPY, _ids(best))
     has_only_moved = not match.known.is_near and match.origin != "restored"
-    return Decision(Identity.SAME if has_only_moved else Identity.SET_BACK, _ids(best))
+    twins = [evidence for evidence in matches if evidence is not match]
+    return Decision(Identity.SAME if has_only_moved else Identity.SET_BACK, _ids([match, *twins]))
 
 
 def _is_possible(evidence: _Evidence) -> bool:

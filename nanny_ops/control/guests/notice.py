@@ -61,7 +61,7 @@ def _describe(word: Word) -> str:
     if word.holds:
         parts.append(f"{', '.join(_packages(word))} on hold")
     for choice in word.choices:
-        verb = "left out of" if choice.part == "exclude" else "patched by"
+        verb = "left out of" if choice.part == "exclude" else "named by"
         parts.append(f"{verb} the schedule {choice.schedule_name}")
     return "; ".join(parts)
 

@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from math import inf
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import identity, schedule_numbers
@@ -162,6 +163,7 @@ class _Arrivals:
             id=record.id,
             signs=record.signs,
             has_left=is_free and self._has_left(sighting, record),
+            gone_at=record.gone_at.timestamp() if record.gone_at and is_free else inf,
             has_vmid=is_free and is_near and record.vmid == sighting.vmid,
             is_near=is_near,
         )

@@ -61,6 +61,8 @@ def read(vmid: int, name: str, tags: str, body: Mapping[str, Any]) -> Signs:
     address = _MAC_ADDRESS.search(str(body.get("net0") or "").lower())
     is_nameless = name in {f"CT{vmid}", f"VM{vmid}", f"VM {vmid}"}
     uuid, ctime = body.get("uuid"), body.get("ctime")
+    if "ostype" in body and not (address or uuid):  # its configuration was read, and has no better sign
+        is_nameless = False
     return Signs(
         name="" if is_nameless else name,
         mac_address=address[0] if address else "",

@@ -60,6 +60,8 @@ def before_merge(tx: Tx, old: str, new: str, now: datetime) -> None:
     for vmid, staying in record_store.in_scope(tx, new, moving).items():
         pair = sorted((moving[vmid], staying), key=lambda record: (record.gone_at is None, record.updated_at))
         outdated, current = pair
+        if current.reported_by == old and current.node != staying.node and staying.gone_at is None:
+            outdated, current = current, staying  # a node must be emptied to join, whatever it has reported last
         if _are_one_guest(outdated, current):
             first, second = sorted(pair, key=lambda record: (record.created_at, record.id))
             words = Words(tx, second.team_id, now)
@@ -92,7 +94,8 @@ def _has_replaced(tx: Tx, copy: Record, now: datetime) -> bool:
 
 
 def _are_one_guest(outdated: Record, current: Record) -> bool:
-    known = Known(id=outdated.id, signs=outdated.signs, has_vmid=True, has_left=outdated.gone_at is not None)
+    has_left = outdated.gone_at is not None or outdated.node != current.node
+    known = Known(id=outdated.id, signs=outdated.signs, has_vmid=True, has_left=has_left)
     return outdated.kind == current.kind and bool(identity.decide(current.signs, GuestTasks(), [known]).continued)
 
 
@@ -120,7 +123,8 @@ def _of_guest(tx: Tx, words: Words, record: Record, found: Recognised) -> Iterat
             record = words.give(lacking, record)
             yield notice.kept(verdict, record, other, lacking)
     for other in others:
-        if other in sources or (found.before is not None and other.gone_at is None):  # two known guests, both there
+        has_exchanged = found.before is not None and other.gone_at is None and other.id not in found.decision.others
+        if other in sources or has_exchanged:
             continue
         if lacking := words.on(other).without(words.on(record)):
             yield notice.not_inherited(record, other, lacking)

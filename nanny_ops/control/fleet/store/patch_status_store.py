@@ -11,6 +11,7 @@ from sqlalchemy import ColumnElement, bindparam, delete, false, func, insert, se
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.protocol.patch_report import REPOSITORY_MISSING
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.views.updater import ApplicationStatus
@@ -136,8 +137,10 @@ def rescope(tx: Tx, old: str, new: str) -> None:
 
 
 def follow(tx: Tx, old: str, new: str, agent_id: str) -> None:
-    """Copy the results of an agent's scans from one scope to another, unless that has its own."""
-    found = (upkeep.c.scope == old) & (upkeep.c.agent_id == agent_id)
+    """Copy the results of an agent's scans to another scope, unless that has its own; not those of guests elsewhere."""
+    present = select(guests.c.kind, guests.c.vmid).filter_by(scope=old, reported_by=agent_id, gone_at=None)
+    targets = [host_key(agent_id), *(f"{kind}:{vmid}" for kind, vmid in tx.connection.execute(present))]
+    found = (upkeep.c.scope == old) & (upkeep.c.agent_id == agent_id) & upkeep.c.target.in_(targets)
     for row in tx.connection.execute(select(upkeep).where(found)).all():
         if find(tx, new, row.target) is None:
             put(tx, Upkeep(**{**row._mapping, "scope": new}))

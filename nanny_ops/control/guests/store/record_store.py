@@ -130,6 +130,12 @@ def bring_back(tx: Tx, record: Record, scope: str, vmid: int) -> None:
     _change(tx, record.id, scope=scope, vmid=vmid, former_scope=None)
 
 
+def keep_orders(tx: Tx, agent_id: str) -> None:
+    """Mark the ended orders of an agent that leaves its cluster as their guests'; its VMIDs will mean others."""
+    own = update(operations).filter_by(agent_id=agent_id, guest_id=None).where(operations.c.vmid.is_not(None))
+    tx.connection.execute(own.where(operations.c.status.not_in(OPEN)).values(guest_id=guest_orders.GUEST_ID))
+
+
 def hand_over_history(tx: Tx, record: Record, heir: Record) -> None:
     """Give the orders, backups and patch status of a guest that was set aside to another record."""
     tx.connection.execute(update(operations).filter_by(guest_id=record.id).values(guest_id=heir.id))

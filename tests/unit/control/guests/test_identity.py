@@ -32,6 +32,7 @@ CONTAINERS = {
     "an unknown backup restored over it": (STRANGER, RESTORED, IN_PLACE, "unclear"),
     "replaced between two polls": (STRANGER, NO_TASK, IN_PLACE, "new"),
     "replaced by a clone of its name": (OTHER_MAC, GuestTasks(destroyed_at=101), IN_PLACE, "unclear"),
+    "replaced by a clone of its name and address": (DB, GuestTasks(destroyed_at=101), WAS_HERE, "unclear"),
     "rebuilt with its name": (OTHER_MAC, CREATED, IN_PLACE, "new"),
     "rebuilt with its name and address": (DB, CREATED, IN_PLACE, "unclear"),
     "back": (DB, NO_TASK, WAS_HERE, "set_back"),
@@ -77,9 +78,24 @@ def test_uuid_and_time_of_creation_tell_vms_apart(changed, expected):
 def test_guest_that_matches_two_records_equally_joins_neither():
     twins = [Known(id="one", signs=DB, **GONE), Known(id="two", signs=DB)]
     assert decide(DB, RESTORED, twins) == Decision(Identity.UNCLEAR, ("one", "two"))
-    assert decide(DB, RESTORED, [replace(twins[0], has_vmid=True), twins[1]]).continued == "one"
+    assert decide(DB, RESTORED, [replace(twins[0], has_vmid=True), twins[1]]) == Decision(
+        Identity.SET_BACK, ("one", "two")
+    )
+
+
+def test_of_two_destroyed_twins_the_later_one_counts_whatever_the_vmid():
+    twins = [Known(id="early", signs=DB, gone_at=1, **WAS_HERE), Known(id="late", signs=DB, gone_at=2, **GONE)]
+    assert decide(DB, RESTORED, twins) == Decision(Identity.SET_BACK, ("late",))
+    assert decide(OTHER_MAC, NO_TASK, twins) == Decision(Identity.UNCLEAR, ("late",))
+    assert decide(DB, RESTORED, [twins[0], replace(twins[1], signs=OTHER_MAC)]).continued == "early"
+
+
+def test_second_test_restore_is_a_copy_of_the_original_as_it_is_now():
+    first = Known(id="test", signs=replace(DB, copy_of="db"), gone_at=1, **WAS_HERE)
+    assert decide(DB, RESTORED, [first, Known(id="db", signs=DB)]) == Decision(Identity.COPY, ("db",))
 
 
 def test_unfinished_and_nameless_guests_have_no_signs():
     assert signs.read(104, "db", "", {"lock": "create", "net0": "hwaddr=BC:24:11:00:00:01"}).is_blank
     assert signs.read(104, "CT104", "", {}).is_blank
+    assert not signs.read(104, "CT104", "", {"ostype": "debian"}).is_blank

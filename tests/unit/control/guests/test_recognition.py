@@ -272,7 +272,8 @@ def test_node_takes_its_guests_into_another_cluster(home):
     assert home.word_on(104) == EVERYTHING
 
 
-def test_node_that_is_emptied_to_join_a_cluster_gives_no_word_to_its_guests(database, now):
+@pytest.mark.parametrize("is_seen", [True, False])
+def test_node_that_is_emptied_to_join_a_cluster_gives_no_word_to_its_guests(database, now, is_seen):
     cluster, single = Home(database, now, ["pve1"]), Home(database, now, ["pve2"])
     cluster.put(101, "mail", 2)
     cluster.nodes.append("pve2")
@@ -282,7 +283,9 @@ def test_node_that_is_emptied_to_join_a_cluster_gives_no_word_to_its_guests(data
     single.say_everything(104)
     cluster.put(104, "web", 1)
     cluster.says("pve1")
-    del single.guests[104]
+    if is_seen:
+        del single.guests[104]
+    single.now = cluster.now
     single.says("pve2", cluster=None)
     cluster.agents |= single.agents
     cluster.now = single.now
@@ -291,6 +294,20 @@ def test_node_that_is_emptied_to_join_a_cluster_gives_no_word_to_its_guests(data
     assert cluster.word_on(104) == set()
     assert cluster.word_on(105) == EVERYTHING
     assert database.read_now(lambda tx: inventory_store.reporter(tx, "agent-pve2")).scope == cluster.guest(104).scope
+
+
+def test_node_that_leaves_its_cluster_takes_no_history_of_other_guests_along(home):
+    db, now, read = home.guest(104), home.now, home.database.read_now
+    order = order_store.StoredOrder("patch-1", TEAM, "agent-pve2", "patch", "completed", "lxc:104", {}, "x", *[now] * 3)
+    status = patch_status_store.Upkeep(db.scope, "lxc:104", TEAM, now, agent_id="agent-pve2")
+    home.database.write_now(lambda tx: order_store.add(tx, replace(order, vmid=104)))
+    home.database.write_now(lambda tx: patch_status_store.put(tx, status))
+    home.name, home.nodes, home.guests = "other", ["pve2"], {}
+    home.put(104, "blog", 5)
+    home.all_say()
+    scope = home.guest(104).scope
+    assert read(lambda tx: report_store.guest_of(tx, "patch-1")) == "db"
+    assert read(lambda tx: patch_status_store.find(tx, scope, "lxc:104")) is None
 
 
 def test_word_outlasts_its_forgotten_cluster(home):
