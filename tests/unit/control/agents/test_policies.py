@@ -167,3 +167,18 @@ async def test_the_terms_of_a_patch_are_refused_by_a_fresh_policy_only(
     with pytest.raises(Conflict, match=reason) if reason else nullcontext():
         place(now + policies.MAX_REPORT_AGE)
     place(now + policies.MAX_REPORT_AGE + timedelta(seconds=1))
+
+
+@pytest.mark.safeguard
+async def test_a_read_only_guest_may_be_looked_at_and_not_changed(
+    database: Database, agent: Agent, now: datetime
+) -> None:
+    def require(kind: str) -> None:
+        database.read_now(lambda tx: policies.require_allowed(tx, agent, kind, 101, now))
+
+    await tell(database, now, read_only=["101"])
+    require("investigation")
+    require("readiness")
+    for kind in ("reboot", "prune"):
+        with pytest.raises(Conflict, match="changes of the target 101"):
+            require(kind)

@@ -1,16 +1,28 @@
 """Each state of the fleet raises its own objection, and no other."""
 
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any
+
 import pytest
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.gate import earlier_failures
 from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.gate.store import REPAIR
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.fakes.simulated_fleet import TEAM
 from tests.unit.control.gate.site import Site
 
 pytestmark = pytest.mark.safeguard
+APP, OTHER = ("c", "lxc:100"), ("c", "lxc:101")
 
 
 def rules(site: Site, name: str = "app", step: str = "patch", **busy: str) -> list[Rule]:
@@ -82,3 +94,92 @@ def test_a_name_server_and_other_targets_wait_for_each_other(site: Site) -> None
     assert rules(site, "other", pve1="reboot") == [Rule.NAME_SERVER]
     assert rules(site, other=REPAIR) == []
     assert rules(site, app="patch") == [Rule.TARGET_BUSY]
+
+
+def about(site: Site, name: str, question: Callable[[Availability, Candidate], Any], scope: str = "c") -> Any:
+    """Return the answer to a question about a target."""
+
+    def ask(tx: Tx) -> Any:
+        fleet = Availability(tx, TEAM, ["service-*"], site.now)
+        return question(fleet, next(one for one in fleet.scope(scope).machines.values() if one.name == name))
+
+    return site.database.read_now(ask)
+
+
+@pytest.mark.parametrize(("status", "warnings"), [("running", 1), ("stopped", 0)])
+def test_only_a_running_guest_is_warned_of_a_stopped_partner(site: Site, status: str, warnings: int) -> None:
+    site.pair()
+    site.report("other", status="stopped")
+    site.report("app", status=status)
+    assert len(site.order("app", start_stopped=True).spec.warnings) == warnings
+
+
+@pytest.mark.parametrize(("excused", "expected"), [([], [Rule.HA_GROUP_BUSY, Rule.PARTNER_BUSY]), ([OTHER], [])])
+def test_an_excused_member_holds_up_neither_its_group_nor_its_service(
+    site: Site, excused: list, expected: list[Rule]
+) -> None:
+    def ask(fleet: Availability, app: Candidate) -> list[Rule]:
+        fleet.reserve(OTHER, "patch")
+        return [objection.rule for objection in fleet.service_objections(app, excused)]
+
+    site.pair()
+    site.report("c", body={"ha": [{"id": f"service:ct:{vmid}", "groups": ["core"]} for vmid in (100, 101)]})
+    assert about(site, "app", ask) == expected
+
+
+def test_a_silent_node_and_a_guest_without_a_status_count_as_down(site: Site) -> None:
+    site.database.write_now(lambda tx: agent_store.change(tx, "pve2", last_seen=EPOCH))
+    site.report("app", status="unknown")
+    assert about(site, "pve1", Availability.down_reason) == ""
+    assert about(site, "pve2", Availability.down_reason) == "not responding"
+    assert "check pvestatd on pve1" in about(site, "app", Availability.down_reason)
+
+
+def test_a_busy_guest_that_has_gone_holds_up_no_name_server(site: Site) -> None:
+    def ask(fleet: Availability, app: Candidate) -> list:
+        fleet.reserve(("c", "lxc:999"), "patch")
+        return list(fleet.objections(app, "patch"))
+
+    site.report("app", body={"addresses": ["192.0.2.53"]})
+    site.report("other", body={"nameserver": "192.0.2.53"})
+    assert about(site, "app", ask) == []
+
+
+def test_an_agent_patches_its_own_node_offline_only_if_that_is_alone(site: Site) -> None:
+    def may_begin(name: str, scope: str, *, installs: bool = True) -> bool:
+        return about(
+            site, name, lambda fleet, one: PatchGate(fleet, "rollout").may_begin_unasked(one, installs=installs), scope
+        )
+
+    site.add_cluster("far", ["far1"], {})
+    assert not may_begin("pve1", "c")
+    assert may_begin("pve1", "c", installs=False)
+    assert may_begin("app", "c")
+    assert may_begin("far1", "far")
+    site.database.write_now(lambda tx: agent_store.change(tx, "far1", cluster_pk=None))
+    assert may_begin("far1", "far1")
+
+
+SOUND = FailureHistory(in_a_row=MAX_FAILURES)
+DAMAGED = FailureHistory(
+    damage=Damage(order_id="patch-1", text="Its shop is down."), broken_at=EPOCH + timedelta(days=1)
+)
+
+
+@pytest.mark.parametrize(
+    ("histories", "ordered_at", "expected"),
+    [
+        ({APP: SOUND, OTHER: SOUND}, EPOCH, []),
+        ({APP: FailureHistory(in_a_row=MAX_FAILURES + 1)}, EPOCH, [Rule.NEEDS_REPAIR]),
+        ({OTHER: DAMAGED}, None, [Rule.PARTNER_NEEDS_REPAIR]),
+        ({OTHER: DAMAGED}, DAMAGED.broken_at, [Rule.PARTNER_NEEDS_REPAIR]),
+        ({OTHER: DAMAGED}, EPOCH, [Rule.PARTNER_JUST_BROKE]),
+        ({APP: DAMAGED, OTHER: DAMAGED}, EPOCH, [Rule.NEEDS_REPAIR, Rule.PARTNER_NEEDS_REPAIR]),
+    ],
+)
+def test_each_earlier_failure_of_a_guest_or_its_partner_has_its_rule(
+    site: Site, histories: dict, ordered_at: Any, expected: list[Rule]
+) -> None:
+    site.pair()
+    found = about(site, "app", lambda fleet, app: list(earlier_failures.objections(fleet, histories, app, ordered_at)))
+    assert [objection.rule for objection in found] == expected

@@ -175,3 +175,15 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
     assert (started["request"]["policy"]["cves"], started["request"]["versions"]) == ([HOLE], "tested")
     check("2")
     assert "No selected target is known to need a fix" in console.get(f"{page}/fix").text
+
+
+@pytest.mark.safeguard
+def test_the_old_version_of_another_architecture_does_not_pin_an_exploited_package(site: Site) -> None:
+    site.has["db"]["tls:i386"] = "1"
+    site.offered["tls:i386"] = ["2"]
+    site.sim.start(select={"names": ["db"]}, policy={"mode": "dry-run"})
+    site.sim.run(7200)
+    site.sim.start(select={"names": ["db"]}, min_age_hours=1)
+    site.sim.run(1)
+    assert site.limit("db")["versions"] == ["web=2"]
+    assert site.limit("db")["untested"] == ["tls"]

@@ -1,7 +1,7 @@
 """What is too old or too many goes by an order for each guest, and nothing else ever does."""
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -10,10 +10,11 @@ from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.fleet.store import inventory_store
+from nanny_ops.control.fleet.store import inventory_store, snapshot_store
 from nanny_ops.control.notifications import rule
 from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import prune
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import PRUNE, PRUNE_BACKUPS
@@ -22,7 +23,7 @@ from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.prune import PruneRequest, PruneResult, Pruning, Removal, RemovalOutcome
 from nanny_ops.protocol.snapshot import backup_name
-from nanny_ops.protocol.text.clock import from_micros
+from nanny_ops.protocol.text.clock import from_micros, stamp
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.fleet.snapshot_site import Site
 
@@ -282,3 +283,67 @@ def test_a_removal_on_too_many_guests_is_refused(site: Site, monkeypatch: pytest
 def test_no_removal_is_ordered_for_a_guest_that_is_gone(site: Site) -> None:
     site.write(lambda tx: inventory_store.mark_guests(tx, ["guest-101"], gone_at=site.now))
     assert list(going(order(site, keep=0))) == ["lxc:100"]
+
+
+@pytest.fixture
+def bare(database: Database, now: datetime) -> Site:
+    """Guests without snapshots."""
+    return Site(database, now)
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("days", "asked", "goes"),
+    [(13, {}, False), (14, {}, True), (13, {"older_than_hours": 72}, True), (13, {"keep": 0}, True)],
+)
+def test_the_snapshot_of_an_upgrade_stays_two_weeks_unless_the_admin_names_a_limit(
+    bare: Site, days: int, asked: dict, goes: bool
+) -> None:
+    bare.patch(
+        told=bare.report(name="nanny-1", made_at=stamp(bare.now - timedelta(days=days))), release_upgrade={"to": "13"}
+    )
+    assert bool(order(bare, **asked).orders) is goes
+
+
+@pytest.mark.safeguard
+def test_the_two_weeks_of_an_upgrade_without_a_time_count_from_its_report(bare: Site) -> None:
+    bare.patch(told=bare.report(made_at=""), release_upgrade={"to": "13"})
+    bare.wait(days=13)
+    assert not order(bare).orders
+    bare.wait(days=1)
+    assert order(bare).orders
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("dry", [True, False])
+def test_only_stored_removals_are_returned_for_delivery(bare: Site, dry: bool) -> None:
+    bare.patch()
+    request = PruneRequest(keep=0, dry=dry)
+    _, ids = bare.write(lambda tx: prune.place(tx, PERSON, request, prune.Retention(1, 72), bare.now))
+    assert len(ids) == (0 if dry else 1)
+    assert ids == [one.id for one in bare.write(lambda tx: order_store.open_of(tx, "a1"))]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [({"vmid": 999}, "unknown"), ({"operation_id": None}, "foreign"), ({"state": "foreign"}, "foreign")],
+)
+def test_a_snapshot_stays_unless_its_guest_and_its_order_are_known(bare: Site, change: dict, why: str) -> None:
+    bare.patch()
+    (row,) = bare.write(lambda tx: snapshot_store.of_guests(tx, "c1", [100]))
+    bare.write(lambda tx: snapshot_store.put(tx, replace(row, **change), known=True))
+    bare.wait(hours=73)
+    answer = order(bare)
+    assert answer.orders == []
+    assert [one.why for one in answer.spared] == [why]
+
+
+@pytest.mark.safeguard
+def test_the_sweep_keeps_the_snapshot_of_an_unreported_guest_and_goes_on(bare: Site) -> None:
+    bare.patch(999)
+    bare.patch(100)
+    bare.wait(hours=73)
+    placed = bare.write(lambda tx: prune.sweep(tx, bare.now, window_of=lambda *_: (NEVER, NEVER)))
+    assert [one.vmid for one in placed] == [100]
+    assert "No agent has reported guest 999" in bare.one(vmid=999).why

@@ -7,18 +7,24 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.admin import runtime_setting
 from nanny_ops.control.admin.store import runtime_setting_store
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders import order_kind
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import options, rollback
+from nanny_ops.control.patching import options, rollback, snapshot_retention
+from nanny_ops.control.patching.spec import PatchSpec, SnapshotLimits
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, PatchOptions
 from nanny_ops.protocol.text import clock
 from tests.support.console_site import Reporter
-from tests.unit.control.batch_site import PERSON
+from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.fleet.snapshot_site import Site
 
 pytestmark = pytest.mark.safeguard
 TERMS = {"mode": "apply", "protect": "require-snapshot"}
@@ -132,3 +138,54 @@ def test_the_plan_names_what_a_count_removes_and_the_list_names_the_order(
     (row,) = [row for row in rows if row["state"] != "kept"]
     assert (row["name"], row["state"], row["removed_by"]) == ("nanny-1", "removed", order)
     assert order in row["why"]
+
+
+@pytest.fixture
+def site(database: Database, now: datetime) -> Site:
+    return Site(database, now)
+
+
+def limits_of(site: Site, vmid: int | None = 100, **terms: Any) -> SnapshotLimits | None:
+    spec = PatchSpec(**TERMS | terms)
+    return site.write(
+        lambda tx: snapshot_retention.with_limits(tx, spec, agent_store.find(tx, "a1"), vmid)
+    ).snapshot_limits
+
+
+def allow(site: Site, operations: list[str] | None) -> None:
+    policy = PolicyReport(file="policy.toml", operations=operations)
+    site.write(lambda tx: policies.ingest(tx, HostAgent("a1", TEAM, "pve1"), policy, site.now))
+
+
+def test_only_a_patch_that_makes_a_snapshot_gets_limits(site: Site) -> None:
+    assert limits_of(site) == SnapshotLimits(ANY_COUNT, 72)
+    assert limits_of(site, None, protect="prefer-snapshot") is None
+    assert limits_of(site, mode="dry-run") is None
+    assert limits_of(site, protect="require-backup") is None
+
+
+@pytest.mark.parametrize(("operations", "hours"), [(None, ANY_AGE), (["patch", "prune"], ANY_AGE), (["patch"], 96)])
+def test_a_job_leaves_a_snapshot_without_an_expiry_where_the_policy_allows_a_prune(
+    site: Site, operations: list[str] | None, hours: int
+) -> None:
+    site.patch(outcome="unhealthy", snapshot_max_age_hours=96)
+    allow(site, operations)
+    assert limits_of(site).hours == hours
+
+
+def test_without_prunes_an_upgrade_does_not_prolong_the_snapshots_of_patches(site: Site) -> None:
+    site.patch(release_upgrade={"to": "13"}, snapshot_max_age_hours=336)
+    allow(site, ["patch"])
+    assert limits_of(site).hours == 72
+
+
+@pytest.mark.parametrize(("minutes", "hours"), [(90, 102), (None, 100)])
+def test_the_age_at_an_expiry_counts_from_the_snapshot_or_else_from_its_report(
+    site: Site, minutes: int | None, hours: int
+) -> None:
+    site.patch()
+    (row,) = site.write(lambda tx: snapshot_store.of_guests(tx, "c1", [100]))
+    made_at = site.now - timedelta(minutes=minutes) if minutes else None
+    row = replace(row, made_at=made_at, expires_at=site.now + timedelta(hours=100))
+    site.write(lambda tx: snapshot_store.put(tx, row, known=True))
+    assert limits_of(site).hours == hours

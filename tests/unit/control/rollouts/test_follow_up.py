@@ -312,3 +312,15 @@ def test_a_reboot_into_a_kernel_without_its_module_is_left_out(sim: SimulatedFle
     assert kinds(sim) == ["apply", "reboot"]
     assert codes(sim, key, "db")[0] == "next_boot"
     assert reboot.KIND.to_record(sim.jobs[-1].order).after_patch
+
+
+@pytest.mark.safeguard
+def test_the_next_guest_does_not_wait_for_a_rollback_within_the_budget(sim: SimulatedFleet, db: Machine) -> None:
+    db.probed = BROKEN
+    db.prevented = {"rollback": [("blocked", "")]}
+    sim.start(
+        **TERMS | {"select": {"names": ["db", "wiki"]}}, reboot="always", rings=[{"concurrency": 1, "max_failures": 1}]
+    )
+    sim.run(160)
+    assert sim.begun("rollback") == ["db"]
+    assert sim.begun() == ["db", "wiki"]

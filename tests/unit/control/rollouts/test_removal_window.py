@@ -6,13 +6,16 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import prune
 from nanny_ops.control.rollouts import removal_window
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 
@@ -53,3 +56,28 @@ def test_such_a_removal_waits_while_its_schedule_is_paused(night: ScheduledFleet
     night.call(schedule_service.pause, "web", "")
     start, _ = night.database.read_now(lambda tx: removal_window.of_patch(tx, night.jobs[0].order.id, night.now))
     assert start > night.now
+
+
+def window_of(night: ScheduledFleet, patch_id: str) -> tuple[datetime, datetime]:
+    return night.database.read_now(lambda tx: removal_window.of_patch(tx, patch_id, night.now))
+
+
+@pytest.mark.safeguard
+def test_the_removal_after_a_deleted_patch_waits_for_no_window(night: ScheduledFleet) -> None:
+    assert window_of(night, "patch-deleted") == (night.now, NEVER)
+
+
+@pytest.mark.safeguard
+def test_the_removal_after_the_patch_of_another_parent_waits_for_no_window(night: ScheduledFleet) -> None:
+    parent = maintenance_kind.KIND.build(TEAM, {}, PERSON.id, night.now)
+    order, _ = night.call(order_service.place, "patch", PatchRequest(agent_id="pve1", vmid="100", mode="apply"), "")
+    night.database.write_now(lambda tx: order_store.add(tx, parent))
+    night.database.write_now(lambda tx: order_store.change(tx, order.id, parent_id=parent.id))
+    assert window_of(night, order.id) == (night.now, NEVER)
+
+
+@pytest.mark.safeguard
+def test_a_removal_does_not_wait_for_a_window_that_never_opens_again(night: ScheduledFleet) -> None:
+    night.start(select={"names": ["db1"]}, until=(night.now + timedelta(hours=1)).isoformat())
+    night.run(2 * HOUR)
+    assert window_of(night, night.jobs[0].order.id) == (night.now, NEVER)

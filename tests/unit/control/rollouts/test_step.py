@@ -1,16 +1,21 @@
 """Rings go in order, bake, and halt."""
 
+from dataclasses import replace
+from datetime import timedelta
 from typing import Any
 
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import leases
 from nanny_ops.control.orders.store import order_store, wakeup_store
+from nanny_ops.control.rollouts import step
+from nanny_ops.control.rollouts.state import Run
 from nanny_ops.protocol.operation import Ack
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.rollouts.site import CANARY, GUESTS
+from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS
 from tests.unit.control.schedules.site import ScheduledFleet
 from tests.unit.control.sqlite_store import NOW
 
@@ -173,3 +178,74 @@ def test_a_guest_that_is_excluded_during_its_patch_still_gets_the_reboot_of_that
     sim.report("db", tags="no-patch")
     sim.run(200)
     assert sim.begun("reboot") == ["db"]
+
+
+#: The kind of a waiting order, and what its request has beyond that of a patch.
+WAITING = {
+    "patch": ("patch", {}),
+    "check": ("patch", {"mode": "dry-run"}),
+    "rollback": ("rollback", {}),
+    "urgent": ("rollback", {"is_urgent": True}),
+    "recheck": ("patch", {"mode": "dry-run", "is_recheck": True}),
+}
+
+
+def admitted(sim: SimulatedFleet, key: str, **progress: Any) -> list[str]:
+    """Return the orders of ten minutes that may begin on mail while its rollout has this progress."""
+
+    def ask(tx: Tx) -> list[str]:
+        run = Run.load(tx, order_store.find(tx, key), sim.now)
+        run.progress = replace(run.progress, **progress)
+        (order,) = order_store.open_of(tx, "pve2")
+        request = order.request | {"estimate_seconds": 600}
+        orders = {name: replace(order, kind=kind, request=request | more) for name, (kind, more) in WAITING.items()}
+        return [name for name, child in orders.items() if not step.admit(run, child)]
+
+    return sim.database.write_now(ask)
+
+
+@pytest.mark.safeguard
+def test_only_a_stop_by_a_person_keeps_an_urgent_rollback_from_beginning(sim: SimulatedFleet) -> None:
+    key = with_waiting_order(sim)
+    assert admitted(sim, key) == list(WAITING)
+    assert admitted(sim, key, state="halted", reason_code="failures") == ["urgent", "recheck"]
+    assert admitted(sim, key, state="halted") == ["recheck"]
+    assert admitted(sim, key, state="paused") == ["recheck"]
+
+
+@pytest.mark.safeguard
+def test_only_urgent_orders_and_rechecks_may_overrun_the_window(sim: SimulatedFleet) -> None:
+    key = with_waiting_order(sim)
+    assert admitted(sim, key, until=sim.now + timedelta(seconds=600)) == list(WAITING)
+    assert admitted(sim, key, until=sim.now + timedelta(seconds=599)) == ["urgent", "recheck"]
+    assert admitted(sim, key, until=sim.now - timedelta(seconds=1)) == ["urgent", "recheck"]
+
+
+@pytest.mark.safeguard
+def test_a_partner_that_is_down_stops_neither_a_rollback_nor_a_check(sim: SimulatedFleet) -> None:
+    sim.report("mail", tags="service-web")
+    key = with_waiting_order(sim)
+    sim.report("web2", status="stopped")
+    assert admitted(sim, key) == ["check", "rollback", "urgent", "recheck"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("halt_on", "begins"), [("verdict", False), ("outcome", True)])
+def test_a_loss_in_a_good_patch_stops_a_waiting_order_only_where_verdicts_halt(
+    sim: SimulatedFleet, halt_on: str, begins: bool
+) -> None:
+    sim.machines["db"].service_changes = BROKEN["service_changes"]
+    with_waiting_order(sim, halt_on=halt_on)
+    sim.database.write_now(lambda tx: sim.finish(tx, sim.jobs[0]))
+    assert may_begin(sim) is begins
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("is_missed", [False, True])
+def test_a_halt_names_the_canary_that_has_failed_or_was_missed(sim: SimulatedFleet, is_missed: bool) -> None:
+    sim.machines["test"].outcome = "script_failed"
+    sim.silent = {"pve1"} if is_missed else set()
+    key = sim.start(rings=CANARY, select={"names": ["test", "mail"]}, wait_seconds=60)
+    sim.run(200)
+    assert sim.get(key).state == "halted"
+    assert " test: " in sim.get(key).reason

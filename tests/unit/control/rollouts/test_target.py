@@ -1,12 +1,19 @@
 """Reboots and probes of a rollout's targets."""
 
+from datetime import timedelta
+
 import pytest
 
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.probe import Probe
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.unit.control.batch_site import TEAM
 from tests.unit.control.patching.test_backup_storage import storage
 from tests.unit.control.rollouts.site import GUESTS
 
@@ -114,3 +121,72 @@ def test_automatic_backup_is_skipped_for_a_guest_without_updates(
     key = sim.start(policy=policy, select={"names": names}, reboot="if-required")
     sim.run()
     assert (sim.get(key).outcome, sorted(sim.begun()), sim.begun("reboot")) == ("ok", patched, ["mail"])
+
+
+@pytest.mark.safeguard
+def test_a_patch_that_its_node_has_forbidden_since_the_plan_does_not_pass_as_skipped(sim: SimulatedFleet) -> None:
+    key = sim.start(select={"names": ["db"]})
+    policy = PolicyReport(file="policy.toml", modes=["dry-run"])
+    sim.database.write_now(lambda tx: policies.ingest(tx, HostAgent("pve1", TEAM, "pve1"), policy, sim.now))
+    sim.run(1)
+    assert sim.jobs == []
+    assert sim.targets(key)["db"].outcome == "refused"
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("hours", "state"), [(0, "running"), (1, "pending"), (None, "running")])
+def test_no_order_is_placed_for_an_agent_that_has_fallen_silent(
+    sim: SimulatedFleet, hours: int | None, state: str
+) -> None:
+    key = sim.start(select={"names": ["db"]})
+    last_seen = None if hours is None else sim.now - timedelta(hours=hours)
+    sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=last_seen))
+    sim.run(1)
+    assert sim.targets(key)["db"].state == state
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("name", "change", "words"),
+    [
+        ("web1", {"node": "far", "reported_by": "far"}, "No agent is online on far"),
+        ("web1", {"lock": "backup"}, "backup"),
+        ("web2", {"status": "stopped"}, "web2"),
+    ],
+)
+def test_a_target_waits_without_an_order_and_names_its_obstacle(
+    sim: SimulatedFleet, name: str, change: dict, words: str
+) -> None:
+    key = sim.start(select={"names": ["web1"]})
+    sim.report(name, **change)
+    sim.run(1)
+    assert sim.targets(key)["web1"].state == "pending"
+    assert words in sim.targets(key)["web1"].reason
+
+
+@pytest.mark.safeguard
+def test_the_check_after_a_reboot_waits_for_no_partner(sim: SimulatedFleet) -> None:
+    sim.start(policy=PROBED, select={"names": ["web1"]}, reboot="always")
+    sim.run(70)
+    sim.report("web2", status="stopped")
+    sim.run(60)
+    assert sim.begun("dry-run") == ["web1"]
+
+
+@pytest.mark.safeguard
+def test_a_guest_that_stops_before_its_reboot_does_not_pass_as_skipped(sim: SimulatedFleet) -> None:
+    key = sim.start(select={"names": ["db"]}, reboot="always", wait_seconds=60)
+    sim.run(1)
+    sim.report("db", status="stopped")
+    sim.run(200)
+    assert sim.targets(key)["db"].state == "failed"
+
+
+@pytest.mark.safeguard
+def test_a_prevented_patch_is_repeated_only_after_a_pause(sim: SimulatedFleet) -> None:
+    sim.machines["db"].prevented = {"apply": [("script_failed", "no_network")]}
+    sim.start(select={"names": ["db"]})
+    sim.run(70)
+    assert sim.begun() == ["db"]
+    sim.run(300)
+    assert sim.begun() == ["db", "db"]

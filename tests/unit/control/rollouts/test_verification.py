@@ -1,9 +1,17 @@
 """The check after a reboot: it may roll a guest back, and that rollback is proven too."""
 
+from dataclasses import replace
+from datetime import timedelta
 from typing import Any
 
 import pytest
 
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.rollouts import verification
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.patch_report import Protection, Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, HEALTHY, WATCHED, codes, watch_all
@@ -145,3 +153,56 @@ def test_a_guest_that_was_started_while_its_rollback_waited_is_checked_first(
     sim.act(key, "resume")
     sim.run()
     assert bool(sim.begun("rollback")) is is_rolled_back
+
+
+@pytest.mark.parametrize(
+    ("step", "hours_ago", "expected"),
+    [
+        ("probe", {"patch": 0}, ""),
+        ("probe", {"patch": 3, "reboot": 1}, "allowed urgent"),
+        ("probe", {"patch": 3, "reboot": 2}, "allowed"),
+        ("probe", {"patch": 12, "reboot": 1}, ""),
+        ("probe", {"patch": 12, "reboot": 3, "failed_check": 1}, "due urgent"),
+        ("probe", {"patch": 4, "reboot": 3, "failed_check": 2}, "allowed due"),
+        ("probe", {"patch": 4, "reboot": 3, "failed_check": 3, "rollback": 1}, "allowed urgent"),
+        ("probe", {"patch": 4, "reboot": 3, "failed_check": 3, "rollback": 2}, "allowed"),
+        ("patch", {"patch": 1, "failed_check": 1}, ""),
+    ],
+)
+def test_the_last_orders_of_a_guest_say_whether_its_rollback_is_allowed_due_and_urgent(
+    sim: SimulatedFleet, db, step: str, hours_ago: dict[str, int], expected: str
+) -> None:
+    assert judge(sim, step, hours_ago) == expected
+
+
+@pytest.mark.parametrize(("hours", "expected"), [(1, "allowed urgent"), (2, "allowed")])
+def test_the_check_of_a_guest_that_was_lost_from_sight_is_urgent_for_two_hours(
+    sim: SimulatedFleet, db, hours: int, expected: str
+) -> None:
+    db.reported = {"end": "out_of_sight", "watch": Watch(result="unknown")}
+    assert judge(sim, "probe", {"patch": hours}) == expected
+
+
+def judge(sim: SimulatedFleet, step: str, hours_ago: dict[str, int]) -> str:
+    """Return what holds for the rollback of a patched guest whose orders have ended so long ago."""
+    key = sim.start(**TERMS)
+    sim.run(1)
+    (job,) = sim.jobs
+    ids = {name: name for name in hours_ago} | {"patch": job.order.id}
+
+    def ask(tx: Tx) -> dict[str, bool]:
+        sim.finish(tx, job)
+        for name, hours in hours_ago.items():
+            if name != "patch":
+                order_store.add(tx, replace(job.order, id=name, status="completed"))
+            order_store.change(tx, ids[name], finished_at=sim.now - timedelta(hours=hours))
+        run = Run.load(tx, order_store.find(tx, key), sim.now)
+        (target,) = rollout_store.in_state(tx, run.progress, "running")
+        target = replace(target, step=step, orders=TargetOrders(**ids))
+        return {
+            "allowed": verification.may_roll_back(run, target),
+            "due": verification.is_rollback_due(target),
+            "urgent": verification.is_urgent(run, target),
+        }
+
+    return " ".join(word for word, holds in sim.database.write_now(ask).items() if holds)

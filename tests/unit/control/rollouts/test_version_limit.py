@@ -7,10 +7,13 @@ import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import hold_proposal
 from nanny_ops.control.reports import notes
 from nanny_ops.control.rollouts import kind as rollout_kind
-from nanny_ops.control.rollouts.store import tested_store
+from nanny_ops.control.rollouts import version_limit
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.helper.authorizer import MAX_WORD
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
@@ -281,3 +284,58 @@ def test_a_minimum_age_loosens_no_rule_and_allows_no_young_successor(site: Site,
     site.sim.run(300)
     assert site.has["db"] == {"tls": "2", "web": "1", "sql": "1"}
     assert site.limit("db")["if_gone"] == sent
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("age", "versions"), [(3599, []), (3600, ["tls=2"])])
+def test_a_version_is_allowed_from_the_second_of_its_minimum_age(site: Site, age: int, versions: list[str]) -> None:
+    site.sim.start(select={"names": ["db"]}, policy={"mode": "dry-run"})
+    site.sim.run(30 + age)  # the check takes 30 seconds
+    site.sim.start(select={"names": ["db"]}, min_age_hours=1)
+    site.sim.run(1)
+    assert site.limit("db")["versions"] == versions
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("terms", [{}, {"versions": "tested"}, {"policy": {"mode": "dry-run"}, "min_age_hours": 1}])
+def test_a_canary_without_a_minimum_age_and_a_dry_run_get_no_limit(site: Site, terms: dict) -> None:
+    key = site.sim.start(select={"names": ["test"]}, rings=CANARY, **terms)
+    site.sim.run(61)
+    assert [job.order.request.get("limit") for job in site.sim.jobs] == [None]
+    assert site.sim.get(key).outcome == "ok"
+
+
+@pytest.mark.safeguard
+def test_only_a_patch_that_would_install_untested_versions_waits_for_the_first_of_its_release(site: Site) -> None:
+    def waits(step: str = "patch", **terms: Any) -> bool:
+        def ask(tx: Tx) -> str:
+            run = Run.load(tx, order_store.find(tx, key), site.sim.now)
+            (wiki,) = rollout_store.in_state(tx, run.progress, "pending")
+            run.request = replace(run.request, **terms)
+            return version_limit.wait_reason(run, replace(wiki, step=step))
+
+        return bool(site.sim.database.read_now(ask))
+
+    site.release |= {"mail": "13", "wiki": "13"}
+    key = site.sim.start(**TESTED, select={"names": ["test", "mail", "wiki"]})
+    site.sim.run(91)
+    assert site.sim.begun() == ["test", "mail"]
+    assert waits()
+    assert not waits("reboot")
+    assert not waits(versions="newest")
+    assert not waits(if_untested="skip")
+
+
+@pytest.mark.safeguard
+def test_targets_with_the_release_of_the_canary_are_checked_and_patched_side_by_side(site: Site) -> None:
+    site.sim.start(**TESTED, select={"names": ["test", "mail", "wiki"]})
+    site.sim.run(91)
+    assert site.sim.begun("dry-run") == ["mail", "wiki"]
+    assert site.sim.begun() == ["test", "mail", "wiki"]
+
+
+@pytest.mark.safeguard
+def test_no_check_precedes_a_patch_whose_canary_has_listed_no_packages(sim: SimulatedFleet) -> None:
+    sim.start(**TESTED, select={"names": ["test", "mail"]})
+    sim.run(61)
+    assert [job.kind for job in sim.jobs] == ["apply", "apply"]

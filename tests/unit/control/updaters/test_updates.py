@@ -9,7 +9,9 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import hold_admin, updater
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, withholding
+from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.updaters import status as application_status
@@ -22,7 +24,7 @@ from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.text.clock import EPOCH
-from nanny_ops.protocol.updater import Updater, UpdaterResult
+from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult, as_package
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
 from tests.unit.control.rollouts.site import codes
@@ -273,3 +275,17 @@ def test_a_release_that_an_admin_has_undone_waits_for_its_successor(site: Site) 
     site.wait(7)
     site.patch()
     assert site.runs == {"db": "1.2"}
+
+
+@pytest.mark.safeguard
+def test_only_a_patch_that_runs_updaters_is_told_of_a_suspect_release(site: Site) -> None:
+    def plan(**terms: Any) -> UpdaterPlan | None:
+        spec = PatchSpec(mode="apply", **terms)
+        return site.sim.database.read_now(lambda tx: withholding.apply(tx, TEAM, place, spec, site.sim.now)).updaters
+
+    place, search = ("lab", "lxc:103"), Search(blamed=[(as_package("notes"), "1.1")])
+    site.check()
+    site.sim.database.write_now(lambda tx: failure_history.record_tries(tx, place, search))
+    assert plan(updaters=UpdaterPlan(), run_updaters=True).why_left("notes", has_snapshot=True) == "suspect"
+    assert plan(updaters=UpdaterPlan()) == UpdaterPlan()
+    assert plan(run_updaters=True) is None
