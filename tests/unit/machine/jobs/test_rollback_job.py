@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.machine.interface.verbs import RollbackJob
-from nanny_ops.machine.jobs.rollback_job import RollbackRun
+from nanny_ops.machine.jobs.rollback_job import UNCHANGED, RollbackRun
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.journal import Journal
@@ -168,3 +169,26 @@ def test_a_guest_that_is_down_but_meant_to_run_is_started(tmp_path: Path, by_ha:
         pending_start.add(pending_start.folder_of(bench.jobs), start)
     assert bench.run()[0] == "ok"
     assert bench.node.running
+
+
+def test_a_guest_that_moves_during_the_checks_is_reported_with_its_new_node(tmp_path: Path) -> None:
+    def move(_method: str, path: str) -> None:
+        if path.endswith("/snapshot"):
+            bench.node.where = "pve2"
+
+    bench = Bench(tmp_path, before=move)
+    outcome, reason = bench.run()
+    assert outcome == "target_lost"
+    assert "pve2" in reason
+
+
+def test_an_outage_during_the_checks_is_reported_as_having_changed_nothing(tmp_path: Path) -> None:
+    def fail(_method: str, path: str) -> None:
+        if failed or path.endswith("/snapshot"):
+            failed.append(path)
+            raise ProxmoxUnreachable("No answer.")
+
+    failed: list[str] = []
+    bench = Bench(tmp_path, before=fail)
+    assert bench.run()[1] == f"No answer. {UNCHANGED}"
+    assert bench.changes == []

@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
 from nanny_ops.protocol.snapshot import backup_name, backup_note
 from tests.fakes.guest_node import GuestNode
 from tests.unit.machine.procedure.stage import Play
@@ -120,3 +121,15 @@ def test_an_unfinished_backup_protects_no_patch(tmp_path: Path, size: int, outco
     node = BackupNode()
     node.add({"format": "pbs-ct", "size": size, "ctime": node.clock()})
     assert patch(tmp_path, node, backup_storage="") is outcome
+
+
+@pytest.mark.parametrize(("room", "outcome"), [(MIN_FREE_BYTES, Outcome.OK), (MIN_FREE_BYTES - 1, Outcome.UNPROTECTED)])
+def test_a_backup_needs_no_more_than_the_minimum_of_room(tmp_path: Path, room: int, outcome: Outcome) -> None:
+    assert patch(tmp_path, BackupNode(room=room)) is outcome
+
+
+@pytest.mark.parametrize(("age", "outcome"), [(3600, Outcome.OK), (3601, Outcome.UNPROTECTED)])
+def test_a_backup_protects_a_patch_up_to_its_maximum_age(tmp_path: Path, age: int, outcome: Outcome) -> None:
+    node = BackupNode()
+    node.add({"ctime": node.clock() - age})
+    assert patch(tmp_path, node, backup_storage="", backup_max_age_hours=1) is outcome

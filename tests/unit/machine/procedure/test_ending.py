@@ -308,3 +308,8 @@ def test_idle_updaters_make_a_snapshot_needless_only_without_any_doubt(tmp_path:
         context.journal.begin(RECREATE)
     checked = RunResult(Outcome.UNHEALTHY if doubt == "failure" else Outcome.OK, "")
     assert ending.of_idle_updaters(context, checked) is (None if doubt else StepEnd.NOTHING_TO_DO)
+
+
+def test_a_failed_script_without_a_result_is_no_stopped_installation(tmp_path: Path) -> None:
+    failed = replace(says(Outcome.SCRIPT_FAILED)(), done=None)
+    assert ending.of_stop(Play(tmp_path, SNAPSHOT).context(), failed) is None

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -181,3 +182,14 @@ def test_nothing_is_changed_while_the_end_of_the_task_is_unknown(tmp_path: Path,
     assert (verdict.outcome, play.scripts_run) == (Outcome.UNPROTECTED, 0)
     assert "may still be locked or frozen" in verdict.reason
     assert len([method for method, _ in play.node.calls if method != "GET"]) == 1
+
+
+@pytest.mark.safeguard
+def test_an_unfinished_snapshot_stops_the_patch_although_its_guest_looks_idle(tmp_path: Path) -> None:
+    class WithoutTaskList(GuestNode):
+        def get(self, path: str, /, **parameters: Any) -> Any:
+            return [] if path.endswith("/tasks") else super().get(path, **parameters)
+
+    play = Play(tmp_path, Plan(protect="prefer-snapshot"), WithoutTaskList(takes={"vzsnapshot": 10**6}))
+    assert play.workflow().run().outcome is Outcome.UNPROTECTED
+    assert play.scripts_run == 0

@@ -285,3 +285,10 @@ def test_a_patch_goes_on_without_its_snapshot_only_for_a_lasting_harmless_cause(
 def test_a_patch_waits_for_the_storage_of_its_backup(tmp_path: Path) -> None:
     node = ThinNode(conf=GuestNode().conf, kind="nfs", pool=ROOMY, active=0)
     assert end_of(Play(tmp_path, Plan(protect="require-backup", backup_storage="thin"), node)) == StepEnd.NODE_NOT_READY
+
+
+@pytest.mark.parametrize(("threshold", "is_short"), [(99, True), (100, False)])
+def test_a_threshold_of_100_percent_is_no_limit(lvm_conf: dict[str, int], threshold: int, is_short: bool) -> None:
+    lvm_conf["threshold"] = threshold
+    (pool,) = thin_pool.pools_of(ThinNode(pool=ROOMY), GUEST)
+    assert bool(thin_pool.threshold_shortage(pool, 200 * GIB)) is is_short
