@@ -24,6 +24,8 @@ SECRETS = [re.compile(pattern, re.IGNORECASE if folded else 0) for pattern, fold
 AGENT_FIELDS = {
     "restarted": [],
     "boot_services": [],
+    "abilities": {},
+    "lost_abilities": {},
     "untested": [],
     "installed": None,
     "steps": [],
