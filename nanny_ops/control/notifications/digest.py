@@ -46,12 +46,22 @@ def of_subject(
     data = {
         "seq": event.seq,
         **_record(tx, subject, event),
-        "counts": dict(Counter(map(_result, children))),
+        "counts": dict(Counter(map(_result, _without_preparations(children)))),
         "verdict_counts": report.verdict_counts,
         "problems": [{name: getattr(child, name) for name in FIELDS} for child in problems[:LISTED]],
         "report_id": report.id,
     }
     return replace(made, id=key, data=data)
+
+
+def _without_preparations(children: Sequence[Child]) -> list[Child]:
+    """Leave out the good dry runs that precede a patch; programs read the counts as those of the work itself."""
+    last_patch = {child.place: number for number, child in enumerate(children) if child.mode == "apply"}
+    return [
+        child
+        for number, child in enumerate(children)
+        if not (child.mode == "dry-run" and child.outcome in GOOD and number < last_patch.get(child.place, 0))
+    ]
 
 
 def _message_id(target_id: str, report: WorkReport, children: Sequence[Child]) -> str:

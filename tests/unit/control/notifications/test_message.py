@@ -20,6 +20,7 @@ def test_each_window_has_one_digest_of_its_own_orders(site: Site, night: Schedul
     site.add(rules=["digest"])
     night.add()
     night.run(DAY)
+    site.queued()  # a report says what is held when it is made
     night.machines["web2"].outcome = "rolled_back"
     night.run(DAY)
     good, bad = site.queued()
