@@ -24,8 +24,8 @@ NOT_OFFERED = {
     # A play has its own ways to start a guest, to run steps around the task, to pause and to give up.
     # No person is there whose repair it could wait for.
     "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},
-    "start rollout": {"by_hand"},  # no person watches a play
-    "plan rollout": {"by_hand"},
+    "start rollout": {"by_hand", "accept_loss"},  # no person watches a play, or judges a loss
+    "plan rollout": {"by_hand", "accept_loss"},
     "place order": {"expires_at"},
     "sign script": {"algorithm"},  # there is one
     "set password": {"current"},  # of one's own account alone, which no program changes

@@ -97,7 +97,7 @@ def _done(order: PatchOperation) -> str:
         nothing = "no update in the repositories that it has"
     elif order.report is not None and order.report.cautions_of(LEFT_FOR_NODE):
         nothing = "no update can be installed"
-    elif order.report is not None and any(package.why == "exception" for package in order.report.left):
+    elif order.report is not None and _has_held_update(order.report):
         nothing = "no update but what is held"
     if order.mode == "apply":
         return "patched" if order.outcome == Outcome.OK else nothing
@@ -107,6 +107,11 @@ def _done(order: PatchOperation) -> str:
     unrated = sum(package.security is None for package in packages)
     fixes = f", {at_least(security, unrated)} for security" if security else ""
     return f"{counted(len(packages), 'update')} pending{fixes}"
+
+
+def _has_held_update(report: PatchReport) -> bool:
+    has_package = any(package.why == "exception" for package in report.left)
+    return has_package or any(image.why == "suspect" for image in report.images)
 
 
 def _has_more_than_packages(order: PatchOperation) -> bool:

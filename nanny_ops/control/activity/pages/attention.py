@@ -288,7 +288,7 @@ def _failed_tasks(newest_first: Sequence[dict[str, Any]]) -> Iterator[Item]:
         attempts.setdefault((task["cluster_name"], node, task["kind"], task["about"]), []).append(task)
     for tasks in list(attempts.values())[:MAX_SHOWN]:
         last = tasks[0]
-        times = f" {len(tasks)} times" if len(tasks) > 1 else ""
+        times = f" {counted(len(tasks), 'time')}" if len(tasks) > 1 else ""
         nodes = first_of(sorted({short(task["node"]) for task in tasks}), FIRST_FEW)
         title = f"Task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
         yield Item("warn", node_url(last["node"], last["cluster_name"]), title, last["status"], last["started_at"])

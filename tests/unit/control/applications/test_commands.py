@@ -158,7 +158,9 @@ def test_versions_and_release_notes_are_in_lists_results_pages_and_the_report(si
     assert "updated from 1.0 to 1.1" in page
     assert f'href="{notes}"' in page
     site.runs["shop"] = ONE
-    assert f"New images: {APP} (1.0 to 1.1) Release notes: {notes}" in words("nanny-ops patch shop --images --yes")
+    assert "no update but what is held" in words("nanny-ops patch shop --images --yes")
+    again = words(f"nanny-ops patch shop --images --yes --include-held image:{APP}")  # going back has held it
+    assert f"New images: {APP} (1.0 to 1.1) Release notes: {notes}" in again
 
 
 def test_another_team_sees_no_images(site: Site, fleet: TestClient) -> None:
