@@ -55,6 +55,8 @@ class Site:
     ahead: bool = False
     posts: list[Post] = field(default_factory=list)
     people: dict[str, httpx.Client] = field(default_factory=dict)
+    #: Containers that were made anew. That looks like a rollback by the admin, so their orders include what it holds.
+    renewed: set[int] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         """Nothing runs yet."""
@@ -112,6 +114,7 @@ class Site:
     def renew(self, vmid: int) -> None:
         """Make a container anew from the image: running, the first versions installed, the second ones offered."""
         container = self.container(vmid)
+        self.renewed.add(vmid)
         container.destroy()
         container.create(demo_guest.prepared_image(self.lab.cache), self.lab.cluster.guests[vmid].name)
         container.start()
@@ -136,6 +139,8 @@ class Site:
         """Order a patch in the container of an agent's node and return the operation; ``vmid`` names another."""
         chosen = post or self.post
         body = {"agent_id": chosen.agent.id, "mode": mode, "vmid": str(chosen.vmid), **fields}
+        if chosen.vmid in self.renewed:
+            body.setdefault("include_held", ["nanny-demo-*"])
         answer = self.operator.post("/api/patches", json=body)
         assert answer.status_code == 201, answer.text
         operation: dict[str, Any] = answer.json()

@@ -81,8 +81,8 @@ def test_node_data_survives_re_enrollment_and_cluster_changes(site: Site, lab: L
     until(lambda: len(site.rows("/api/proxmox/clusters")) == 2, "the other cluster")
     shown = {row["cluster_name"]: row["status"] for row in site.rows("/api/proxmox/clusters")}
     assert shown == {"labcluster": "unknown", "another": "quorate"}
-    rows = site.rows("/api/proxmox/guests", status="unknown")
-    assert {row["id"] for row in rows} == set(ids.values()), "those of the cluster that is no more"
+    until(lambda: {row["cluster_name"] for row in site.rows("/api/proxmox/guests")} == {"another"}, "the moved guests")
+    assert {vmid: row["id"] for vmid, row in guests(site).items()} == ids
 
     assert site.operator.post(f"/api/agents/{agent.id}/revoke").status_code == 200
     assert {row["status"] for row in site.rows("/api/proxmox/guests")} == {"unknown"}

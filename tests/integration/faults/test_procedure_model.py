@@ -208,6 +208,7 @@ class ProcedureModel(RuleBasedStateMachine):
             "mode": "dry-run" if case.dry else "apply",
             "timeout_seconds": 20,
             "protect": case.protect,
+            **({"snapshot_keep": 1} if case.protect.endswith("snapshot") else {}),
             "rollback": case.rollback,
             "start_stopped": case.start_stopped,
             "bake_seconds": case.bake,
