@@ -103,6 +103,9 @@ class PatchOptions:
     #: Never remove a backup that the order makes; it is then an ordinary one, which the storage's retention counts.
     keep_backups: bool = False
     rollback: Rollback = "auto"
+    #: A lost function, such as a page that is gone or a service that cannot start again, first gets a restart, and
+    #: then counts as broken, which rolls back. Otherwise the target is only degraded.
+    undo_losses: bool = False
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None

@@ -205,6 +205,16 @@ class Watch:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Intake:
+    """A way on which a guest takes data from other machines, which a rollback would discard."""
+
+    #: mail, database, files, messages or web (requests that write).
+    kind: Word
+    #: The port or the service, such as ``tcp/25``.
+    name: Name = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class SavedEvidence:
     """What a failing service or page said, saved before the rollback destroyed it."""
 
@@ -344,6 +354,8 @@ class PatchReport:
     rolled_back: bool | None = None
     #: Seconds from the snapshot to the rollback; what the guest wrote in that time is lost.
     discarded_seconds: Annotated[int, Ge(0), Le(2**31 - 1)] | None = None
+    #: The data that the guest was seen to take from outside around its patch; null if the job has not looked.
+    intake: Annotated[list[Intake], MaxLen(MAX_STEPS)] | None = None
     #: With ``rehearse``; ``evidence`` and ``suspects`` are those of the clone if that broke.
     rehearsal: Rehearsal | None = None
     #: How the job has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
@@ -440,6 +452,8 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report["watch"] = replace(report["watch"], lost=lost)
     if (changes := report.get("service_changes")) is not None:
         report["service_changes"] = [ServiceChange(**_known(ServiceChange, item)) for item in changes]
+    if (intake := report.get("intake")) is not None:
+        report["intake"] = [Intake(**_known(Intake, item)) for item in intake]
     if (applications := report.get("applications")) is not None:
         report["applications"] = restored_applications(applications)
     if (updaters := report.get("updaters")) is not None:

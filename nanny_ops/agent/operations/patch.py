@@ -299,6 +299,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         backup_storage=record.backup_storage,
         keep_backups=record.keep_backups,
         rollback=record.rollback,
+        undo_losses=record.undo_losses,
         start_stopped=record.start_stopped,
         bake_seconds=record.bake_seconds,
         hooks=[] if dry else [await _hook(hook, record, scripts, target) for hook in record.hooks],

@@ -62,6 +62,7 @@ LATER_POLICY = {
     "accept_outside_data": [],
     "rehearse": False,
     "keep_backups": False,
+    "undo_losses": False,
     "cves": [],
     "include_held": [],
 }

@@ -61,6 +61,8 @@ class Plan:
     #: Leave that backup unmarked and unprotected, so that no job takes it for one to remove.
     keep_backups: bool = False
     rollback: Rollback = "auto"
+    #: Whether the health check takes a lost function for broken, and not for degraded.
+    undo_losses: bool = False
     #: Start a stopped guest for the job, and stop it again after it.
     start_stopped: bool = False
     #: Seconds to wait after the script before the target is probed.
@@ -108,6 +110,7 @@ def for_dry_run(plan: Plan) -> Plan:
         backup_storage=plan.backup_storage,
         keep_backups=plan.keep_backups,
         rollback=plan.rollback,
+        undo_losses=plan.undo_losses,
         reboot=plan.reboot,
         keep_snapshots=plan.keep_snapshots,
         keep_snapshot_hours=plan.keep_snapshot_hours,

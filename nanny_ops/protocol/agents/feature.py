@@ -68,6 +68,8 @@ VERSIONS = "versions"
 WATCH = "watch"
 #: Sends the state before a patch with its result, and compares a guest with the one that another node has sent.
 CARRIED_BASELINE = "carried-baseline"
+#: Takes a lost function for broken if the order says so, and reports the data that a guest takes from outside.
+UNDO_LOSSES = "undo-losses"
 #: Upgrades a Debian guest to the next release.
 RELEASE_UPGRADE = "release-upgrade"
 #: Lets an upgrade that has failed wait for a repair.
@@ -109,6 +111,7 @@ FEATURES: dict[str, str] = {
     VERSIONS: "tested versions and a minimum age in a rollout, which other agents ignore",
     WATCH: "the comparison after a reboot, and the rollback that may follow it",
     CARRIED_BASELINE: "that comparison for a guest that is on another node by then",
+    UNDO_LOSSES: "undo_losses, which other agents ignore",
     RELEASE_UPGRADE: "release upgrades",
     REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
@@ -147,4 +150,5 @@ ANNOUNCED: tuple[str, ...] = (
     WAY_BACK_CHECK,
     CARRIED_BASELINE,
     UPDATERS,
+    UNDO_LOSSES,
 )

@@ -38,7 +38,7 @@ ADDED: dict[Release, dict[str, Any]] = {
         "run_updaters": False,
         "start": False,
     },
-    (0, 6): {"accept_loss": False, "guest_ids": []},
+    (0, 6): {"accept_loss": False, "guest_ids": [], "undo_losses": False},
 }
 DEFAULTS = {name: default for added in ADDED.values() for name, default in added.items()}
 #: The requests that have such fields. In others, the same names may be a user's own.

@@ -88,6 +88,8 @@ class StepEnd(StrEnum):
     ROLLED_BACK = "rolled_back"
     #: It was not checked afterwards: the rollback was an order of its own, or HA started the guest on another node.
     ROLLED_BACK_UNCHECKED = "rolled_back_unchecked"
+    #: With ``undo_losses``: it still lacks all that it was rolled back for, so the updates are not the cause.
+    LOSS_STAYS = "loss_stays"
     #: The rollback failed, or the guest is not healthy after it.
     ROLLBACK_FAILED = "rollback_failed"
 
@@ -174,6 +176,8 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.ROLLED_BACK: Row(Change.UNDONE, Next.FAIL),
     StepEnd.ROLLED_BACK_UNCHECKED: Row(Change.UNDONE, Next.CHECK),
     StepEnd.ROLLBACK_FAILED: Row(Change.BROKEN, Next.FAIL),
+    # The guest needs a person, but none of its updates is held.
+    StepEnd.LOSS_STAYS: Row(Change.UNDONE, Next.FAIL),
 }
 
 

@@ -5,9 +5,10 @@ from typing import Literal
 
 from nanny_ops.diagnosis.profile import Change, Item
 
-#: ``firm`` evidence rolls back and ``weak`` evidence needs attention, once it has lasted. What is ``starting`` is
-#: waited for, what is ``unknown`` could not be checked, and a ``note`` is no loss.
-Weight = Literal["firm", "weak", "starting", "unknown", "note"]
+#: ``firm`` evidence rolls back and ``weak`` evidence needs attention, once it has lasted. A ``lost`` function is firm
+#: with the term ``undo_losses``, and weak without it. What is ``starting`` is waited for, what is ``unknown`` could not
+#: be checked, and a ``note`` is no loss.
+Weight = Literal["firm", "lost", "weak", "starting", "unknown", "note"]
 
 #: Seconds that a finding must last. A service that is down, or a failed test of its configuration, is looked at once
 #: more. A wrong answer, a moved listener and a crash loop also occur while a good update migrates its data. A service

@@ -283,7 +283,7 @@ class Judgement:
 
 def _result_of(due: list[Finding]) -> str:
     """Return the result of a watch without firm evidence."""
-    if any(finding.weight == "weak" for finding in due):
+    if any(finding.weight in ("lost", "weak") for finding in due):
         return "degraded"
     if due:
         return "unknown"

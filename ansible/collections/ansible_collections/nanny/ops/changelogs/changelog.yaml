@@ -190,5 +190,7 @@ releases:
     release_date: '2026-12-30'
   0.6.0:
     changes:
+      minor_changes:
+      - order, rollout, schedule - new option ``undo_losses``.
       release_summary: The collection of nanny-ops 0.6.0.
     release_date: '2026-12-31'

@@ -101,6 +101,10 @@ options:
     description: Patch a guest that is named by its number although an admin has excluded it.
     type: bool
     version_added: 0.5.0
+  undo_losses:
+    description: Also roll back for a lost function, such as a page that is gone, if a restart does not bring it back.
+    type: bool
+    version_added: 0.6.0
   run_updaters:
     description: Also run the updaters of the applications in a guest, such as C(update) of community-scripts.
     type: bool

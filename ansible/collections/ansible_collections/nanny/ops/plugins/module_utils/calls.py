@@ -36,6 +36,7 @@ ORDER = (
     "backup_max_age_hours",
     "backup_storage",
     "keep_backups",
+    "undo_losses",
     "rollback",
     "snapshot_keep",
     "snapshot_max_age_hours",

@@ -53,6 +53,7 @@ TERMS = {
     "backup_max_age_hours": {"type": "int"},
     "backup_storage": {"type": "str"},
     "keep_backups": {"type": "bool"},
+    "undo_losses": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},

@@ -34,6 +34,7 @@ AGENT_FIELDS = {
     "protection": None,
     "rolled_back": None,
     "discarded_seconds": None,
+    "intake": None,
     "watch": None,
     "unreadable": None,
     "appliance": "",
