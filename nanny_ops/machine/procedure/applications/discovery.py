@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import docker, mounts, origin, registry
+from nanny_ops.machine.procedure.applications import docker, mounts, origin, portainer, registry
 from nanny_ops.machine.procedure.applications.docker import Container, Engine, Image
 from nanny_ops.machine.procedure.applications.files import Files, examine, split
 from nanny_ops.machine.procedure.applications.origin import Origin
@@ -14,9 +14,6 @@ from nanny_ops.machine.targets.target import Lxc, Target
 from nanny_ops.protocol import image_label, image_name
 from nanny_ops.protocol.application import MAX_ITEMS, MAX_SERVICES, Applications, Project, Service
 from nanny_ops.protocol.logic.package_list import plain
-
-#: Where Portainer keeps the files of its stacks, inside its own container.
-PORTAINER = "/data/compose/"
 
 
 @dataclass
@@ -74,15 +71,18 @@ def _projects(target: Target, found: Found, compose_version: str) -> list[Projec
         groups.setdefault(_owner(item), []).append(item)
     members = {key: Files(key[0], groups[key]) for key in sorted(groups)}
     if compose_version:
-        parts = (part for (name, why), whole in members.items() if not why for part in split(name, whole.containers))
+        wholes = [whole for (_name, manager), whole in members.items() if not manager]
+        parts = (part for whole in wholes for part in _parts(target, whole, found))
         found.files = [part for part in parts if part.running]
-        examine(target, found.files, compose_version)
+        examine(target, [part for part in found.files if not part.why], compose_version)
     obstacles = {part.name: (part.why, part.reason) for part in found.files if part.why}
     (table,) = run_queries(target, [mounts.query(item for item in found.containers if item.is_running)])
     mounted = mounts.MountTable(table, is_vm=not isinstance(target, Lxc))
     projects = []
     for (name, manager), files in members.items():
-        why, reason = (manager, "") if manager else obstacles.get(name, ("" if compose_version else "no_compose", ""))
+        why, reason = (manager, "") if manager else obstacles.get(name, ("", ""))
+        if not why and not compose_version:
+            why, reason = _without_compose(files)
         outside = dict.fromkeys(data for item in files.containers if item.is_running for data in mounted.outside(item))
         project = Project(name=plain(name)[:255], directory=plain(files.labelled.directory)[:1024], why=why)
         services = _services(found, files.containers)
@@ -90,16 +90,36 @@ def _projects(target: Target, found: Found, compose_version: str) -> list[Projec
     return projects
 
 
+def _parts(target: Target, whole: Files, found: Found) -> list[Files]:
+    """Divide the containers of a project by their files, which are in the guest or in its Portainer."""
+    stack = [item for item in whole.containers if portainer.has_started(item)]
+    parts = split(whole.name, [item for item in whole.containers if item not in stack])
+    if stack:
+        try:
+            parts += portainer.files_of(target, whole.name, stack, found.containers)
+        except MachineError as error:
+            parts.append(Files(whole.name, stack))
+            parts[-1].leave("portainer", error.message)
+    return parts
+
+
+def _without_compose(files: Files) -> tuple[str, str]:
+    """Return why a project is left in a guest without Compose; for a user of Portainer that is no fault."""
+    if portainer.has_started(files.labelled):
+        return "portainer", "Install Docker Compose 2 in the guest to have its stacks updated."
+    return "no_compose", ""
+
+
 def _owner(item: Container) -> tuple[str, str]:
-    """Return the project of a container, and what manages that if it is not Compose 2 in the guest."""
+    """Return the project of a container, and what manages that if it is not Compose 2."""
     if item.swarm_service:
         return item.stack, "swarm"
     # An image that Compose has built passes the labels of project and service on to any container.
     if not (item.project and item.config_hash):
         return "", "docker_run"
-    if item.directory.startswith(PORTAINER) or item.files.startswith(PORTAINER):
-        return item.project, "portainer"
-    return item.project, "compose_1" if item.compose_version.startswith("1.") else ""
+    if item.compose_version.startswith("1."):
+        return item.project, "portainer" if portainer.has_started(item) else "compose_1"
+    return item.project, ""
 
 
 def _services(found: Found, containers: Sequence[Container]) -> list[Service]:

@@ -29,6 +29,7 @@ _LABELS = {
     "depends_on": COMPOSE_LABEL + "depends_on",
     "stack": "com.docker.stack.namespace",
     "swarm_service": "com.docker.swarm.service.name",
+    "portainer_server": "io.portainer.server",
     "update": labels.OWN,
     "watchtower": labels.WATCHTOWER,
     "monitor_only": labels.MONITOR_ONLY,
@@ -70,6 +71,7 @@ class Container:
     depends_on: str = ""
     stack: str = ""
     swarm_service: str = ""
+    portainer_server: str = ""
     update: str = ""
     watchtower: str = ""
     monitor_only: str = ""

@@ -32,7 +32,6 @@ _CONFIG = f"""
 _MAX_CONFIG = 220 * 1024
 _CHANGE = re.compile(r"Container (\S+)\s+(?:Recreate|Creating|Stopping|Removing)\b")
 _NEW_NETWORK = re.compile(r"Network (\S+)\s+Remov")
-_ADVICE = "Run 'docker compose up -d' there; variables of your shell belong in the file .env."
 #: The options with which ``up`` neither builds nor pulls, whatever the files say.
 UP = ("up", "--detach", "--no-build", "--pull=never")
 
@@ -43,6 +42,8 @@ class Files:
 
     name: str
     containers: list[Container]
+    #: For a stack of Portainer, the words before a program that is to find the files.
+    portainer_view: list[str] = field(default_factory=list, repr=False)
     config: Config = field(default_factory=Config, repr=False)
     definitions: dict[str, Definition] = field(default_factory=dict)
     profiles: list[str] = field(default_factory=list)
@@ -61,6 +62,13 @@ class Files:
     def running(self) -> list[str]:
         """Return the services that run."""
         return sorted({item.service for item in self.containers if item.is_running})
+
+    @property
+    def advice(self) -> str:
+        """Return how the admin makes the containers agree with their files."""
+        if self.portainer_view:
+            return "Update the stack in Portainer; the variables that it uses belong in the stack."
+        return "Run 'docker compose up -d' there; variables of your shell belong in the file .env."
 
     def of(self, services: Collection[str]) -> list[Container]:
         """Return the containers of some services."""
@@ -96,18 +104,24 @@ class Files:
     def without_files(self) -> list[str]:
         """Return that call without its files."""
         directory = self.labelled.directory
-        sources = [mount.source for item in self.containers for mount in item.mounts if mount]
-        # "~" in a file was the home of whoever started the project.
-        homes = [found[0] for path in (directory, *sources) if (found := re.match(r"/home/[^/]+", path))]
-        environment = [f"PWD={directory}", "COMPOSE_REMOVE_ORPHANS=false"]  # they may run from other files
-        if homes and not any(source.startswith("/root/") for source in sources):
-            environment.append(f"HOME={homes[0]}")
+        environment = [*self._shell_variables(), "COMPOSE_REMOVE_ORPHANS=false"]  # they may run from other files
         arguments = ["--ansi=never", f"--project-name={self.name}", f"--project-directory={directory}"]
         arguments += [f"--profile={name}" for name in self.profiles]
         numbered = [item for item in self.containers if re.search(r"[-_]\d+$", item.name)]
         if numbered and all(item.name.startswith(f"/{self.name}_{item.service}_") for item in numbered):
             arguments.append("--compatibility")
-        return docker.command("compose", *arguments, environment=environment)
+        return [*self.portainer_view, *docker.command("compose", *arguments, environment=environment)]
+
+    def _shell_variables(self) -> list[str]:
+        """Return the values that "$PWD" and "~" had for whoever started the project."""
+        if self.portainer_view:  # it has no shell
+            return ["PWD="]
+        directory = self.labelled.directory
+        sources = [mount.source for item in self.containers for mount in item.mounts if mount]
+        homes = [found[0] for path in (directory, *sources) if (found := re.match(r"/home/[^/]+", path))]
+        if homes and not any(source.startswith("/root/") for source in sources):
+            return [f"PWD={directory}", f"HOME={homes[0]}"]
+        return [f"PWD={directory}"]
 
     def naming(self, services: Collection[str]) -> list[str]:
         """Return the last arguments of an ``up`` for these services, each with as many containers as it has."""
@@ -157,7 +171,7 @@ def examine(target: Target, everything: Sequence[Files], compose_version: str) -
         if result.code != 0 or not result.complete:
             files.leave("files_unread", _without_values(docker.failure(result)))
         elif network := _NEW_NETWORK.search(result.output):
-            files.leave("files_differ", f"Compose would recreate the network {network[1][:255]}. {_ADVICE}")
+            files.leave("files_differ", f"Compose would recreate the network {network[1][:255]}. {files.advice}")
         elif changed := set(_CHANGE.findall(result.output)):
             try:
                 _compare(target, files, changed)
@@ -168,7 +182,8 @@ def examine(target: Target, everything: Sequence[Files], compose_version: str) -
 def _config_query(files: Files, *options: str) -> Query:
     """Name the services, which enables their profiles; other profiles may have the same names, or lack a file."""
     call = [*files.compose(), "config", "--format=json", *(options or ["--", *files.running])]
-    argv = ["sh", "-c", _CONFIG, "sh", files.labelled.files, *call]
+    in_the_guest = "" if files.portainer_view else files.labelled.files
+    argv = ["sh", "-c", _CONFIG, "sh", in_the_guest, *call]
     return Query(argv=argv, seconds=docker.SECONDS, max_output=_MAX_CONFIG)
 
 
@@ -247,7 +262,7 @@ def _compare(target: Target, files: Files, changed: set[str]) -> None:
         if names or _is_comparable(files, item):
             differing.append(item.name.lstrip("/") + (f" ({first_of(names, 3)})" if names else ""))
     if differing:
-        files.leave("files_differ", f"Compose would recreate {first_of(differing, 3)}."[:900] + f" {_ADVICE}")
+        files.leave("files_differ", f"Compose would recreate {first_of(differing, 3)}."[:900] + f" {files.advice}")
 
 
 def _hash_queries(files: Files) -> list[Query]:

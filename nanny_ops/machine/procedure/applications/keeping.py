@@ -20,7 +20,6 @@ from nanny_ops.machine.procedure.target_query import Query, run_queries
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.text.plural import first_of
 
-_ADVICE = "Put that into the files or .env, and run 'docker compose up -d --force-recreate' there."
 #: The options of ``docker network connect`` for fixed addresses.
 _FIXED = {"ip": "IPv4Address", "ip6": "IPv6Address"}
 #: Prints the folder and the arguments of each Compose that stops its whole project when one container ends.
@@ -52,11 +51,18 @@ def plan(target: Target, files: Files, services: Collection[str], updated: Colle
         if not one.has_image and service not in updated:
             raise MachineError(f"{one.name.lstrip('/')} must be recreated too, and a pull has removed its image.")
         if lost := settings.against_files(one, files.config, service):
-            raise MachineError(f"{one.name.lstrip('/')} differs from its files in {first_of(lost, 3)}. {_ADVICE}")
+            difference = f"{one.name.lstrip('/')} differs from its files in {first_of(lost, 3)}."
+            raise MachineError(f"{difference} {_advice(files)}")
     _check_copied_files(target, files, pairs)
     _check_foreground(target, files)
     after = [call for service, one in pairs for call in _by_hand(files.config, service, one)]
-    return Kept([["proxies", *_proxies(files.config, pairs)]], after)
+    return Kept([["proxies", *_proxies(files, pairs)]], after)
+
+
+def _advice(files: Files) -> str:
+    if files.portainer_view:
+        return "Put that into the stack, and redeploy the stack in Portainer."
+    return "Put that into the files or .env, and run 'docker compose up -d --force-recreate' there."
 
 
 def _by_hand(config: Config, service: str, item: Inspected) -> Iterator[list[str]]:
@@ -77,11 +83,12 @@ def _by_hand(config: Config, service: str, item: Inspected) -> Iterator[list[str
             yield ["connected", name, network, *options]
 
 
-def _proxies(config: Config, pairs: Sequence[tuple[str, Inspected]]) -> Iterator[str]:
+def _proxies(files: Files, pairs: Sequence[tuple[str, Inspected]]) -> Iterator[str]:
     """Yield the key of each proxy that the caller had, and a container and variable that have its value.
 
     The value may have a password, so the script reads it in the guest. Raises MachineError.
     """
+    config = files.config
     for key, variables in PROXIES.items():
         seen: dict[str, tuple[str, str]] = {}
         for service, item in pairs:
@@ -94,7 +101,7 @@ def _proxies(config: Config, pairs: Sequence[tuple[str, Inspected]]) -> Iterator
                 seen[value] = item.name.lstrip("/"), (added or free)[0]
         if len(seen) > 1:
             names = " and ".join(sorted(name for name, _variable in seen.values())[:2])
-            raise MachineError(f"{names} were started with different values of {variables[0]}. {_ADVICE}")
+            raise MachineError(f"{names} were started with different values of {variables[0]}. {_advice(files)}")
         if any(seen):
             yield from (key, *next(iter(seen.values())))
 
@@ -127,7 +134,7 @@ def _check_copied_files(target: Target, files: Files, pairs: Sequence[tuple[str,
     for (item, path, source), result in zip(copied, run_queries(target, queries), strict=True):
         content = values.get(source["environment"], "") if source.get("environment") else source["content"]
         if not result.output.startswith(hashlib.sha256(content.encode()).hexdigest()):
-            raise MachineError(f"{item.name.lstrip('/')} would get another file {path}. {_ADVICE}")
+            raise MachineError(f"{item.name.lstrip('/')} would get another file {path}. {_advice(files)}")
 
 
 def _values(target: Target, files: Files, variables: Collection[str]) -> Mapping[str, str]:
