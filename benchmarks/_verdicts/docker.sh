@@ -27,4 +27,6 @@ upgrade_with_apt() {
     # shellcheck disable=SC2046
     compose up --detach --no-deps $(compose ps --services) || true
 }
-is_updated() { runs_version app 2 || { echo "image:$IMAGES/app:latest"; return 1; }; }
+is_updated() {
+    if runs_version app 2; then has_packages; else echo "image:$IMAGES/app:latest"; has_packages && false; fi
+}

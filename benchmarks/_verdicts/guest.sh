@@ -125,7 +125,19 @@ publish() {
     echo "deb [trusted=yes] file:$REPOSITORY ./" >/etc/apt/sources.list.d/updates.list
 }
 upgrade_with_apt() { apt-get -q update; apt-get -qy -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade; }
-is_updated() {
-    ! awk '/^Package:/ { name = $2 } /^Version:/ { print name, $2 }' $REPOSITORY/Packages |
-        grep -vxF -f <(dpkg-query --show --showformat '${Package} ${Version}\n')
+# Both print the offered updates that the guest lacks. A package that is only unpacked is lacking.
+is_updated() { has_packages; }
+has_packages() {
+    ! awk '/^Package:/ { name = $2 } /^Version:/ { print name, $2, "installed" }' $REPOSITORY/Packages |
+        grep -vxF -f <(dpkg-query --show --showformat '${Package} ${Version} ${db:Status-Status}\n')
+}
+installable() { apt-get --simulate --with-new-pkgs upgrade | awk '/^Inst / { print $2 }' | sort; }
+# updates_that_need PACKAGE: those that apt installs, but not while the package is on hold.
+updates_that_need() {
+    local all
+    apt-get -qq update >&2
+    all=$(installable)
+    apt-mark hold "$1" >&2
+    comm -23 <(echo "$all") <(installable)
+    apt-mark unhold "$1" >&2
 }

@@ -120,8 +120,15 @@ class Scenario:
 
     @property
     def options(self) -> tuple[str, ...]:
-        """Return the further options of its patch."""
+        """Return the further options of its schedule."""
         return ("--images",) if self.has_docker else ()
+
+    @property
+    def features(self) -> tuple[str, ...]:
+        """Return what its node allows beyond the installer's policy, in the words of ``nanny-agent allow``."""
+        if self.set in UPGRADE_SETS:
+            return ("release-upgrades",)
+        return ("images",) if self.has_docker else ()
 
     @property
     def name(self) -> str:

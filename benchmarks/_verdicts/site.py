@@ -10,11 +10,13 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import httpx
 
+from nanny_ops.cli.node.join import allowance
+from nanny_ops.cli.node.join.features import changed
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.child_process import Child, Children, nursery
 from nanny_ops.lab.fleet import LabPlan
@@ -93,7 +95,7 @@ class Site:
     def get(self, path: str) -> httpx.Response:
         """Read from the control plane as the admin. Raises httpx.HTTPError."""
         headers = {"Authorization": f"Bearer {self._token()}"}
-        return httpx.get(f"{URL}{path}", headers=headers, timeout=START, trust_env=False).raise_for_status()
+        return _client().get(path, headers=headers).raise_for_status()
 
     def await_report(self, vmid: int) -> None:
         """Wait until the control plane knows that a guest runs. Raises MachineError."""
@@ -105,16 +107,18 @@ class Site:
         _await(reported, f"the agent's report of guest {vmid}")
 
     @contextlib.contextmanager
-    def product(self, logs: Path, jobs: int, plane: Mapping[str, str] | None = None) -> Iterator[None]:
+    def product(
+        self, logs: Path, jobs: int, plane: Mapping[str, str] | None = None, features: Sequence[str] = ("images",)
+    ) -> Iterator[None]:
         """Run the control plane and the agent, which patch ``jobs`` guests at a time. Raises MachineError.
 
-        ``plane`` has further variables for the control plane.
+        ``plane`` has further variables for the control plane. The node has the installer's policy, and ``features``.
         """
         for name in ("control-plane", "agent"):
             (logs / f"{name}.log").unlink(missing_ok=True)  # an earlier run's "ready" must not count
         with nursery(logs) as children:
             self._start_plane(children, jobs, plane or {})
-            self._start_agent(children)
+            self._start_agent(children, [*features, "rehearsals"] if self.has_clones else features)
             yield
 
     def _token(self) -> str:
@@ -126,7 +130,7 @@ class Site:
 
     def _sign_in(self) -> str:
         login = {"email": EMAIL, "password": self.password}
-        answer = httpx.post(f"{URL}/api/auth/login", json=login, timeout=START, trust_env=False)
+        answer = _client().post("/api/auth/login", json=login)
         return str(answer.raise_for_status().json()["access_token"])
 
     def _start_plane(self, children: Children, jobs: int, further: Mapping[str, str]) -> None:
@@ -137,15 +141,14 @@ class Site:
         serve = [str(BIN / "nanny-ops"), "serve", "--port", str(PORT)]
         children.start("control-plane", serve, {**self.environ, **settings, **further}).await_line("ready", START)
 
-    def _start_agent(self, children: Children) -> None:
+    def _start_agent(self, children: Children, features: Sequence[str]) -> None:
         lab = self.lab.announcement()
         enrollment = self.command("enrollment-token", "add", "--name", "pve1")
         enrollment.check_returncode()
+        # The node is this machine, so the policy allows only the guests.
+        policy = f"{allowance.policy_text(allowance.DEFAULT)}{allowance.STRICT}\ntargets = {self.lab.real_vmids()}\n"
         files = {
-            # The node is this machine, so the policy allows only the guests.
-            "POLICY": 'operations = ["patch", "reboot", "restart", "prune", "release-upgrade"]\n'
-            f"targets = {self.lab.real_vmids()}\nimages = true\nown_scripts = []\n"
-            f"rehearsals = {str(self.has_clones).lower()}\n",
+            "POLICY": changed(policy, features, allow=True),
             "ENROLLMENT_TOKEN": enrollment.stdout.split()[-1],
             "PVE_TOKEN": f"{lab['admin_token_id']}={lab['admin_token_secret']}\n",
         }
@@ -184,6 +187,12 @@ def site(home: Path, count: int, *, has_clones: bool = False) -> Iterator[Site]:
         if has_clones:
             lab.cluster.pools[CLONE_POOL] = Pool(CLONE_POOL)
         yield Site(lab, home, secrets.token_urlsafe(24), has_clones)
+
+
+@cache
+def _client() -> httpx.Client:
+    """Return the one client; each new one would read all authorities' certificates."""
+    return httpx.Client(base_url=URL, timeout=START, trust_env=False, limits=httpx.Limits(max_keepalive_connections=0))
 
 
 def _await(condition: Callable[[], bool], what: str) -> None:

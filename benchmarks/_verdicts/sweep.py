@@ -4,7 +4,8 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator
 
-from benchmarks._verdicts.trial import Guest, Result, Trial, judge
+from benchmarks._verdicts.night import with_night
+from benchmarks._verdicts.trial import Guest, Result, Trial
 from nanny_ops.diagnosis.profile import parse
 from nanny_ops.patch_scripts.assembled import profile_script
 
@@ -33,7 +34,7 @@ LEFT_OUT = (
 def with_compared_profiles(guest: Guest, trial: Trial) -> Result:
     """Patch a guest, and compare its profile before and afterwards."""
     _compare(guest, trial, "before")
-    result = judge(guest, trial)
+    result = with_night(guest, trial)
     _compare(guest, trial, "after")
     return result
 

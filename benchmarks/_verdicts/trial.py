@@ -1,28 +1,22 @@
-"""Play one scenario, and compare the product's verdict with what a user of the guest sees."""
+"""The guest of a scenario, and the record of how the scenario has ended."""
 
-import contextlib
 import json
 import re
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from datetime import datetime
 from pathlib import Path
 from typing import Any, Literal, TextIO
 
-import httpx
-
 from benchmarks._verdicts.scenario import FOLDER, Scenario
 from benchmarks._verdicts.site import ADDRESS, Site
-from nanny_ops.errors import NannyError
 
-#: ``caught``: flagged and not rolled back. ``mended``: a harmful update after which the guest works. ``harmed``: a
-#: healthy update after which it does not. ``not played``: the benchmark failed, which says nothing of the product.
+#: ``lacks updates``: the guest works, but an innocent update is pending. ``not played``: the benchmark failed, which
+#: says nothing of the product.
 Result = Literal[
-    "rolled back", "caught", "mended", "passed", "harmed", "false alarm", "confirmed", "mislabelled", "not played",
-    "upgraded", "not upgraded",
-]  # fmt: skip
+    "good morning", "lacks updates", "broken", "upgraded", "not upgraded", "confirmed", "mislabelled", "not played"
+]
 #: Seconds for a guest to boot, and to serve after its setup or a rollback.
 READY = 180
 
@@ -33,7 +27,7 @@ class NotPlayedError(Exception):
 
 @dataclass
 class Trial:
-    """How a scenario ended; ``answer`` is the output of ``nanny-ops patch GUEST --json``."""
+    """How a scenario ended; ``answer`` is the guest as a target of the rollout, or the order of its upgrade."""
 
     scenario: Scenario
     result: Result = "not played"
@@ -41,21 +35,29 @@ class Trial:
     seconds: float = 0
     exit_code: int = 0
     answer: dict[str, Any] = field(default_factory=dict)
-    #: The order of the patch, and that of the check after a reboot, as they were read last.
+    #: The guest's patch orders, checks included, oldest first.
     orders: list[dict[str, Any]] = field(default_factory=list)
-    #: Whether the guest served after its rollback; None without one.
-    restored: bool | None = None
-    #: The updates that are pending after a night with clones, or a second one after a rollback; else None.
-    left: list[str] | None = None
-    #: In a night with clones: the rollbacks of the guest, the clones of the search, and what these have proven guilty.
+    morning_report: str = ""
+    #: The updates that are not installed in the morning, and those of them that the guest should have.
+    pending: list[str] = field(default_factory=list)
+    lacking: list[str] = field(default_factory=list)
+    #: By the node's list of tasks.
     rollbacks: int = 0
-    clones: int = 0
-    proven: list[str] = field(default_factory=list)
+    recheck_minutes: int = 0
+    #: The load of this host in the last five minutes of the scenario.
+    load: float = 0
     #: In the sweep: where the product's profile differs from what systemctl and ss say, and how many items they name.
     misread: list[str] = field(default_factory=list)
     compared: int = 0
     #: In an upgrade: the steps that the admin has taken.
     steps: list[str] = field(default_factory=list)
+
+    def save(self, logs: Path) -> None:
+        folder = logs / self.scenario.name
+        folder.mkdir(parents=True, exist_ok=True)
+        facts = {name: value for name, value in vars(self).items() if name != "scenario"}
+        (folder / "trial.json").write_text(json.dumps(facts, indent=2))
+        (folder / "report.txt").write_text(self.morning_report)
 
     @property
     def reports(self) -> list[dict[str, Any]]:
@@ -66,25 +68,19 @@ class Trial:
         return str((self.answer.get("verdict") or {}).get("level", ""))
 
     @property
-    def rolled_back(self) -> bool:
-        return any(told["outcome"] in ("rolled_back", "rollback_failed") for told in (self.answer, *self.orders))
+    def tries(self) -> list[dict[str, Any]]:
+        """Return the orders that were to install updates, on the guest or on a clone."""
+        return [order for order in self.orders if order["mode"] == "apply"]
 
     @property
     def rebooted(self) -> bool:
         return any(order.startswith("reboot-") for order in self.answer["orders"].values())
 
     @property
-    def queued(self) -> float:
-        """Return the seconds that its orders have waited for the agent, which runs only a few at a time."""
-        moment = datetime.fromisoformat
-        times = [(order["delivered_at"], order["started_at"]) for order in self.orders if order["started_at"]]
-        return sum((moment(end) - moment(start)).total_seconds() for start, end in times)
-
-    @property
     def flagged(self) -> bool:
         """Return whether an admin would look at the guest; a warning says that it works as before."""
-        levels = {(told.get("verdict") or {}).get("level") for told in (self.answer, *self.orders)}
-        return bool(self.exit_code or self.answer["outcome"] != "ok" or levels & {"degraded", "unknown", "failed"})
+        is_bad = self.level in ("degraded", "unknown", "failed")
+        return bool(is_bad or self.exit_code or self.answer["outcome"] != "ok")
 
     @property
     def checked(self) -> bool:
@@ -95,27 +91,28 @@ class Trial:
 
     @property
     def unchecked_in_silence(self) -> bool:
-        return not (self.checked or self.flagged or self.rolled_back)
+        return not (self.checked or self.flagged or self.rollbacks)
 
     @property
     def right(self) -> bool:
-        good = ("rolled back", "caught", "mended") if self.scenario.harmful else ("passed", "upgraded")
-        return self.result in (*good, "confirmed") and self.restored is not False and not self.misread
+        return self.result in ("good morning", "upgraded", "confirmed") and not self.misread
 
     @property
     def names_guilty(self) -> bool:
         first = [report["suspects"][0]["name"] for report in self.reports if report["suspects"]]
-        return first[-1:] == [self.scenario.guilty]
+        return first[:1] == [self.scenario.guilty]
 
     @property
     def quotes_cause(self) -> bool:
-        line = ((self.answer.get("verdict") or {}).get("breakage") or {}).get("line", "")
+        breakages = [(told.get("verdict") or {}).get("breakage") for told in (self.answer, *self.orders)]
+        line = next((breakage.get("line", "") for breakage in breakages if breakage), "")
         return bool(self.scenario.cause) and re.search(self.scenario.cause, line) is not None
 
-    @property
-    def is_explained(self) -> bool:
-        """Return whether the suspect is right, and the quoted line shows the cause, if the guest writes such a line."""
-        return self.names_guilty and (self.quotes_cause or not self.scenario.cause)
+
+def saved_trials(logs: Path, scenarios: Iterable[Scenario]) -> list[Trial]:
+    """Return the last trial of each of these scenarios that has one in a folder of logs."""
+    files = {scenario: logs / scenario.name / "trial.json" for scenario in scenarios}
+    return [Trial(scenario, **json.loads(file.read_text())) for scenario, file in files.items() if file.is_file()]
 
 
 @dataclass(frozen=True)
@@ -143,8 +140,11 @@ class Guest:
         return done.stdout.splitlines()
 
     def pending(self) -> list[str]:
-        """Return the offered packages that are not installed."""
-        return [line.partition(" ")[0] for line in self._call("is_updated").stdout.splitlines()]
+        """Return the offered packages and images that are not installed. Raises NotPlayedError."""
+        done = self._call("is_updated")
+        if done.returncode and not done.stdout:
+            raise NotPlayedError("the guest's updates could not be read")
+        return [line.partition(" ")[0] for line in done.stdout.splitlines()]
 
     def set_up(self, image: Path) -> None:
         """Boot it, and offer its updates. Raises NotPlayedError."""
@@ -170,102 +170,3 @@ class Guest:
         if not self.record("reboot", self.site.run("pct", "reboot", str(self.vmid))):
             raise NotPlayedError("the guest did not reboot")
         self.must(f"within {READY} booted")
-
-    def works_afterwards(self) -> bool:
-        """Return whether the updated guest serves its users, also on a later day."""
-        self.must("is_updated", "later")
-        if self.scenario.next_boot:
-            self.reboot()
-            self.does("within 15 works")  # a service that is still starting is no breakage
-        if self.scenario.harmful:
-            return not self.does(f"within {self.scenario.settle} fails")
-        return self.does(f"within {self.scenario.settle} works")
-
-
-def play(
-    site: Site,
-    vmid: int,
-    scenario: Scenario,
-    image: Path,
-    logs: Path,
-    *,
-    by_hand: bool,
-    nights: int = 1,
-    how: Callable[[Guest, Trial], Result] | None = None,
-) -> Trial:
-    """Play a scenario with the product, or with plain apt to check its label; ``logs`` gets NAME.log and NAME.json."""
-    trial = Trial(scenario)
-    with (logs / f"{scenario.name}.log").open("w", buffering=1) as log:
-        guest = Guest(site, vmid, scenario, log)
-        try:
-            guest.set_up(image)
-            trial.result = _check_label(guest) if by_hand else (how or judge)(guest, trial)
-            if nights > 1 and scenario.harmful and trial.restored:
-                _second_night(guest, trial)
-        except (NotPlayedError, NannyError, subprocess.SubprocessError, httpx.HTTPError) as error:
-            trial.note = str(error)
-        guest.does("journalctl --no-pager --lines 150")
-        site.lab.stop(vmid)
-    (logs / f"{scenario.name}.json").write_text(json.dumps(trial.answer | {"orders": trial.orders}, indent=2))
-    return trial
-
-
-def _second_night(guest: Guest, trial: Trial) -> None:
-    """Patch a guest that was rolled back again, as the next run of a careful schedule would."""
-    words = ("rollout", "start", "--vmid", str(guest.vmid), "--careful", "--after-failure", "continue", "--watch")
-    guest.site.await_report(guest.vmid)
-    guest.record(" ".join(words), guest.site.command(*words, *guest.scenario.options))
-    guest.must(f"within {READY} works")
-    trial.left = guest.pending()
-
-
-def _check_label(guest: Guest) -> Result:
-    guest.must("just_before", "upgrade_with_apt", "by_hand")
-    if guest.scenario.reboots:
-        guest.reboot()
-        guest.does("within 15 works")
-    return "mislabelled" if guest.works_afterwards() == guest.scenario.harmful else "confirmed"
-
-
-def judge(guest: Guest, trial: Trial) -> Result:
-    """Patch the guest, and compare the verdict with the truth."""
-    harmful, works = guest.scenario.harmful, False
-    _patch(guest, trial)
-    if not trial.rolled_back and not (harmful and trial.flagged):
-        works = guest.works_afterwards()
-        _read_orders(guest, trial)  # the product may have looked again
-    if trial.rolled_back:
-        trial.restored = guest.does(f"within {READY} works")
-        return "rolled back"
-    if harmful:
-        guest.must("is_updated")  # a patch that has failed for another reason has caught nothing
-        return "caught" if trial.flagged else "mended" if works else "passed"
-    return "harmed" if not works else "false alarm" if trial.flagged else "passed"
-
-
-def _patch(guest: Guest, trial: Trial) -> None:
-    guest.site.await_report(guest.vmid)
-    guest.must("just_before")
-    began = time.monotonic()
-    # The scenarios share a team, and the suspect of one must not be kept from another.
-    words = (str(guest.vmid), "--yes", "--include-held", "*", *guest.scenario.options)
-    trial.exit_code, trial.answer = _ask(guest, *words)
-    trial.seconds = time.monotonic() - began
-    trial.note = f"{trial.answer['outcome']}, {trial.level}: {trial.answer['reason']}"
-    _read_orders(guest, trial)
-    if not any((report["protection"] or {}).get("kind") == "snapshot" for report in trial.reports):
-        raise NotPlayedError(f"no snapshot was made; {trial.note}")
-
-
-def _read_orders(guest: Guest, trial: Trial) -> None:
-    ids = [order for order in trial.answer["orders"].values() if order.startswith("patch-")]
-    trial.orders = [_ask(guest, "show", order)[1] for order in ids]
-
-
-def _ask(guest: Guest, *words: str) -> tuple[int, dict[str, Any]]:
-    done = guest.site.command("patch", *words, "--json")
-    guest.record(f"nanny-ops patch {' '.join(words)}", done)
-    with contextlib.suppress(ValueError):
-        if "outcome" in (answer := json.loads(done.stdout)):
-            return done.returncode, answer
-    raise NotPlayedError(f"nanny-ops printed no result: {done.stderr[-300:]!r}")

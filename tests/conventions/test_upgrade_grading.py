@@ -8,11 +8,11 @@ from typing import cast
 
 import pytest
 
+from benchmarks._verdicts.figures import figures
 from benchmarks._verdicts.scenario import UPGRADE_SETS, load, load_all
 from benchmarks._verdicts.site import Site
 from benchmarks._verdicts.trial import Guest, Trial
 from benchmarks._verdicts.upgrade import Admin, StuckError
-from benchmarks.verdicts import figures
 
 GUEST = """labels healthy packages=bind9
 asked before edit_zone 'no longer exists'

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
+from benchmarks._verdicts.figures import figures
 from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load_all
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
-from benchmarks._verdicts.trial import Trial
-from benchmarks.verdicts import figures
+from benchmarks._verdicts.trial import Trial, saved_trials
 from tests.support.tree import ROOT
 
 HARMFUL = Scenario(file=Path("known/a.sh"), harmful=True, guilty="app", cause="No module")
@@ -50,22 +50,35 @@ def test_a_good_outcome_is_flagged_only_by_a_level_worse_than_warning(level: str
     assert Trial(HARMFUL, answer={"outcome": "ok", "verdict": {"level": level}}).flagged is flagged
 
 
-def test_figures_keep_the_sets_apart_and_count_only_the_first_suspect() -> None:
-    def told(line: str, *suspects: str) -> dict[str, Any]:
-        orders = [{"report": {"suspects": [{"name": name} for name in suspects]}}]
-        return {"orders": orders, "answer": {"verdict": {"breakage": {"line": line}}}}
+def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> None:
+    def told(outcome: str, line: str, *suspects: str) -> dict[str, Any]:
+        orders = [{"mode": "apply", "report": {"suspects": [{"name": name}]}} for name in suspects]
+        return {"orders": orders, "answer": {"outcome": outcome, "verdict": {"breakage": {"line": line}}}}
 
+    healthy = Scenario(file=Path("held-out/b.sh"), harmful=False)
     trials = [
-        Trial(HARMFUL, "rolled back", **told("No module named x", "app", "zlib1g")),
-        Trial(HARMFUL, "passed", **told("Started", "zlib1g", "app")),
+        Trial(HARMFUL, "good morning", **told("ok", "Started", "zlib1g", "app")),
+        Trial(HARMFUL, "lacks updates", **told("rolled_back", "No module named x", "app")),
+        Trial(HARMFUL, "broken", **told("failed", "")),
         Trial(HARMFUL, "not played"),
-        Trial(Scenario(file=Path("held-out/b.sh"), harmful=False), "rolled back"),
+        Trial(healthy, "good morning", rollbacks=1, **told("ok", "")),
     ]
-    found = {figure.name: (figure.value, figure.within) for figure in figures(trials)}
-    assert found["known: rolled back or flagged"] == (50, False)
-    assert found["known: first suspect is guilty"] == found["known: decisive line is quoted"] == (1, None)
-    assert found["held-out: healthy, rolled back"] == (1, False)
-    assert "known: healthy, rolled back" not in found
+    found = {figure.name: (figure.value, figure.unit, figure.within) for figure in figures(trials)}
+    assert found["harmful: good mornings"] == (1, "of 3", False)
+    for name in ("broken, and flagged", "first suspect is guilty", "decisive line is quoted"):
+        assert found[f"harmful: {name}"] == (1, "of 3", None)
+    assert found["healthy: ever rolled back"] == (1, "of 1", False)
+    assert found["healthy: left without updates"] == (0, "of 1", True)
+    assert found["not played"] == (1, "of 5", False)
+    assert "known, healthy: good mornings" not in found
+
+
+def test_the_trials_of_several_runs_add_up_and_the_last_of_a_scenario_counts(tmp_path: Path) -> None:
+    first, second = load_all()[:2]
+    trials = [Trial(first, "broken"), Trial(first, "lacks updates", lacking=["zlib1g"]), Trial(second, "good morning")]
+    for trial in trials:
+        trial.save(tmp_path)
+    assert saved_trials(tmp_path, load_all()) == trials[1:]
 
 
 @pytest.mark.parametrize(

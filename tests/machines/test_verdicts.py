@@ -1,9 +1,9 @@
 """A few scenarios of ``./run bench verdicts``: harmful updates are rolled back, and unusual healthy ones are not."""
 
-from typing import Any
 
 import pytest
 
+from benchmarks._verdicts.trial import Trial
 from tests.machines.conftest import need_machines
 from tests.support.verdict_scenarios import play
 
@@ -13,16 +13,20 @@ HEALTHY = ("order-of-restarts", "renamed-service", "one-shot-and-stopped@classic
 
 
 @pytest.fixture(scope="module")
-def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Trial]:
     need_machines()
     return play(tmp_path_factory.mktemp("verdicts"), *HARMFUL, *HEALTHY)
 
 
 @pytest.mark.parametrize("name", HARMFUL)
-def test_a_harmful_update_is_rolled_back_and_the_guest_serves_again(results: dict[str, Any], name: str) -> None:
-    assert (results[name]["result"], results[name]["restored"]) == ("rolled back", True), results[name]["note"]
+def test_a_harmful_update_is_rolled_back_and_the_guest_serves_again(results: dict[str, Trial], name: str) -> None:
+    trial = results[name]
+    assert trial.result != "broken", trial.morning_report
+    assert trial.rollbacks > 0
+    assert trial.scenario.guilty in trial.pending
 
 
 @pytest.mark.parametrize("name", HEALTHY)
-def test_an_unusual_healthy_update_passes_and_the_guest_serves(results: dict[str, Any], name: str) -> None:
-    assert results[name]["result"] == "passed", results[name]["note"]
+def test_an_unusual_healthy_update_passes_and_the_guest_serves(results: dict[str, Trial], name: str) -> None:
+    trial = results[name]
+    assert (trial.result, trial.rollbacks, trial.flagged) == ("good morning", 0, False), trial.morning_report

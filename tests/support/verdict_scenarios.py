@@ -7,17 +7,20 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+from benchmarks._verdicts.scenario import load_all
 from benchmarks._verdicts.site import APART
+from benchmarks._verdicts.trial import Trial, saved_trials
 from tests.support.tree import ROOT
 
 
-def play(logs: Path, *names: str, seconds: int = 1100) -> dict[str, Any]:
-    """Play them side by side, since they mostly wait, and return the result of each."""
+def play(logs: Path, *names: str, seconds: int = 1100) -> dict[str, Trial]:
+    """Play them side by side, since they mostly wait, and return the trial of each; no night has a last check."""
     argv = [sys.executable, "-m", "benchmarks.verdicts", *names, "--jobs", str(len(names)), "--logs", str(logs)]
+    argv += ["--recheck", "0"]
     done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=seconds, check=False)
-    assert (logs / "results.json").is_file(), done.stderr[-3000:]
-    found: dict[str, Any] = json.loads((logs / "results.json").read_text())
-    return found
+    trials = {trial.scenario.name: trial for trial in saved_trials(logs, load_all()) if trial.result != "not played"}
+    assert set(trials) == set(names), done.stderr[-3000:]
+    return trials
 
 
 def play_nights(module: str) -> list[dict[str, Any]]:

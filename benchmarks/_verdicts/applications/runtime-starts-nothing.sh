@@ -6,5 +6,5 @@ setup() {
     printf '%s\n' '#!/bin/sh' 'echo "open sysctl: permission denied" >&2' 'exit 1' | file /usr/sbin/runc 755
     script preinst 'systemctl stop docker.service'; script postinst 'systemctl start docker.service'; offer
 }
-is_updated() { [ "$(head -c 2 /usr/sbin/runc)" = '#!' ] || { echo runc; return 1; }; }
+is_updated() { has_packages; }
 works() { makes_progress app; }

@@ -14,7 +14,8 @@ pytestmark = [pytest.mark.lxc, pytest.mark.timeout(UPGRADE + 60)]
 
 def test_a_mail_server_keeps_its_mail_with_a_prepared_configuration_for_dovecot(tmp_path: Path) -> None:
     need_real_containers()
-    row = play(tmp_path, "mail", seconds=UPGRADE)["mail"]
-    log = (tmp_path / "mail.log").read_text()
-    assert (row["result"], row["steps"]) == ("upgraded", ["prepared: configure_dovecot"]), f"{row}\n{log[-6000:]}"
-    assert row["level"] in ("success", "warning"), row
+    trial = play(tmp_path, "mail", seconds=UPGRADE)["mail"]
+    log = (tmp_path / "mail/guest.log").read_text()
+    expected = ("upgraded", ["prepared: configure_dovecot"])
+    assert (trial.result, trial.steps) == expected, f"{trial.note}\n{log[-6000:]}"
+    assert trial.level in ("success", "warning"), trial.note

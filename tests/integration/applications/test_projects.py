@@ -13,4 +13,4 @@ pytestmark = pytest.mark.lxc
 def test_a_vpn_a_proxy_and_a_file_cloud_are_updated_with_todays_docker(tmp_path: Path) -> None:
     need_real_containers()
     (trial,) = play(tmp_path, "projects-with-networks@containerd-current").values()
-    assert trial["result"] == "passed", trial["note"]
+    assert (trial.result, trial.rollbacks, trial.flagged) == ("good morning", 0, False), trial.morning_report

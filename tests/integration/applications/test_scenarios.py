@@ -12,5 +12,5 @@ pytestmark = pytest.mark.lxc
 
 def test_an_update_ends_well_though_the_agent_is_killed_in_its_migration(tmp_path: Path) -> None:
     need_real_containers()
-    (result,) = play(tmp_path, "agent-killed-in-update@classic-debian").values()
-    assert result["result"] == "passed", result["note"]
+    (trial,) = play(tmp_path, "agent-killed-in-update@classic-debian").values()
+    assert (trial.result, trial.rollbacks, trial.flagged) == ("good morning", 0, False), trial.morning_report

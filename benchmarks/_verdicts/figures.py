@@ -1,0 +1,103 @@
+"""The figures of the trials: good mornings first, then each set by itself."""
+
+import math
+import statistics
+from datetime import datetime
+
+from benchmarks._figures import Figure
+from benchmarks._verdicts.scenario import SERVER_SETS, SETS, UPGRADE_SETS
+from benchmarks._verdicts.trial import Trial
+from nanny_ops.lab.guests.docker_variant import VARIANTS
+
+#: The snapshot, and the update with its restarts. All other time of a patch counts as added.
+WORK = ("protect", "script")
+
+
+def figures(trials: list[Trial]) -> list[Figure]:
+    """Sum the trials up; one that was not played is in no figure but its own."""
+    nights = [trial for trial in trials if trial.result in ("good morning", "lacks updates", "broken")]
+    result = _harmful([trial for trial in nights if trial.scenario.harmful])
+    result += _healthy([trial for trial in nights if not trial.scenario.harmful])
+    for name in SETS:
+        result += _of_set(name, [trial for trial in nights if trial.scenario.set == name])
+    for name, variant in VARIANTS.items():
+        if having := [trial for trial in nights if trial.scenario.has_docker and trial.scenario.docker == variant]:
+            result.append(_count(f"{name}: wrong", [not trial.right for trial in having], 0))
+    played = [trial for trial in trials if trial.result != "not played"]
+    for name in UPGRADE_SETS:
+        result += _upgrades(name, [trial for trial in played if trial.scenario.set == name])
+    if labels := [trial for trial in trials if trial.result in ("confirmed", "mislabelled")]:
+        result.append(_count("wrong labels", [not trial.right for trial in labels], 0))
+    result.append(_count("not played", [trial.result == "not played" for trial in trials], 0))
+    return result + _spread("load of this host", [trial.load for trial in played], "")
+
+
+def _count(name: str, facts: list[bool], budget: int | None = None, *, at_least: bool = False) -> Figure:
+    return Figure(name, sum(facts), f"of {len(facts)}", budget, at_least)
+
+
+def _spread(name: str, values: list[float], unit: str, budget: int | None = None) -> list[Figure]:
+    if not values:
+        return []
+    median = Figure(f"{name}, median", statistics.median(values), unit, budget)
+    return [median, Figure(f"{name}, most", max(values), unit)]
+
+
+def _harmful(trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    goal = math.ceil(len(trials) * 9 / 10)
+    return [
+        _count("harmful: good mornings", [trial.result == "good morning" for trial in trials], goal, at_least=True),
+        _count("harmful: works, but lacks updates", [trial.result == "lacks updates" for trial in trials]),
+        _count("harmful: broken, and flagged", [trial.result == "broken" and trial.flagged for trial in trials]),
+        _count("harmful: broken, in silence", [trial.result == "broken" and not trial.flagged for trial in trials]),
+        _count("harmful: first suspect is guilty", [trial.names_guilty for trial in trials]),
+        _count("harmful: decisive line is quoted", [trial.quotes_cause for trial in trials if trial.scenario.cause]),
+        *_spread("harmful: tries", [len(trial.tries) for trial in trials], "tries"),
+        *_spread("harmful: rollbacks", [trial.rollbacks for trial in trials], "rollbacks"),
+        *_spread("harmful: night", [trial.seconds / 60 for trial in trials], "min"),
+    ]
+
+
+def _healthy(trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    return [
+        _count("healthy: broken", [trial.result == "broken" for trial in trials], 0),
+        _count("healthy: left without updates", [bool(trial.lacking) for trial in trials], 0),
+        _count("healthy: ever rolled back", [trial.rollbacks > 0 for trial in trials], len(trials) // 20),
+        _count("healthy: flagged", [trial.flagged for trial in trials]),
+        *_spread("healthy: night", [trial.seconds / 60 for trial in trials], "min"),
+    ]
+
+
+def _of_set(name: str, trials: list[Trial]) -> list[Figure]:
+    result = []
+    for label, harmful in (("harmful", True), ("healthy", False)):
+        if good := [trial.result == "good morning" for trial in trials if trial.scenario.harmful == harmful]:
+            result.append(_count(f"{name}, {label}: good mornings", good))
+    if trials and name in SERVER_SETS:
+        result.append(_count(f"{name}: unchecked in silence", [trial.unchecked_in_silence for trial in trials], 0))
+    if compared := sum(trial.compared for trial in trials):
+        result.append(Figure(f"{name}: misread", sum(len(trial.misread) for trial in trials), f"of {compared}", 0))
+    ordinary = [trial for trial in trials if trial.scenario.ordinary and trial.right and not trial.rebooted]
+    return result + _spread(f"{name}: added", [_added(trial) for trial in ordinary], "s", 60)
+
+
+def _upgrades(name: str, trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    upgraded = [trial for trial in trials if trial.result == "upgraded"]
+    return [
+        Figure(f"{name}: serve on Debian 13", len(upgraded), f"of {len(trials)}", len(trials), at_least=True),
+        Figure(f"{name}: falsely flagged", sum(trial.flagged for trial in upgraded), f"of {len(upgraded)}"),
+        Figure(f"{name}: steps of the admin", sum(len(trial.steps) for trial in trials), "steps"),
+    ]
+
+
+def _added(trial: Trial) -> float:
+    began, ended = trial.orders[0]["created_at"], trial.tries[-1]["finished_at"]
+    steps = [step for order in trial.tries if order["report"] for step in order["report"]["steps"]]
+    work = sum(int(step["duration_ms"]) for step in steps if step["name"] in WORK) / 1000
+    return (datetime.fromisoformat(ended) - datetime.fromisoformat(began)).total_seconds() - work
