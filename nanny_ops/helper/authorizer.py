@@ -34,7 +34,7 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.machine.trust import carried_baseline, release_keys, shipped_script, signature
+from nanny_ops.machine.trust import carried_baseline, client_check, release_keys, shipped_script, signature
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
@@ -287,6 +287,7 @@ class Authorizer:
             raise _refusal(error.message) from error
         self._permit_script(job, policy)
         job = carried_baseline.bounded(job, policy, self.now())
+        job = client_check.bounded(job, policy, self.now())
         trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
         hooks = job.plan.hooks if job.plan else []
         signed = [

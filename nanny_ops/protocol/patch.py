@@ -7,6 +7,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -106,6 +107,10 @@ class PatchRecord(PatchOptions):
     verifies: str = ""
     #: Whether a dry run also finds out if the health check can read the target; see ``unreadable`` of its report.
     tries_health_check: bool = False
+    #: Whether a dry run reads the target's connections even without that.
+    reads_connections: bool = False
+    #: Of a dry run: the check of its guest as the client of a server that is changed.
+    client: ClientCheck | None = None
     #: The rule of the rollout that reboots the target after this patch, and then verifies it.
     reboot: Literal["never", "if-required", "always"] = "never"
     #: The exceptions from which packages were added to ``exclude``.

@@ -7,6 +7,7 @@ from typing import Annotated, Any, Literal
 from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
+from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
@@ -156,8 +157,8 @@ class ProbeResult:
 class ServiceChange:
     """A difference between what a target served before a patch and what it serves after it."""
 
-    #: service, timer, port, socket, cluster, page, answer (in a protocol) or check (of the admin); after a release
-    #: upgrade also address, route or forwarding.
+    #: service, timer, port, socket, cluster, page, answer (in a protocol), check (of the admin), address, route,
+    #: resolver, server (that it uses) or client (that uses it); after a release upgrade also forwarding.
     kind: Word
     #: Such as ``nginx.service`` or ``tcp/443``.
     name: Name
@@ -240,6 +241,7 @@ class Suspect:
     #: named (the error names its file or module), unit (it owns the failing unit or its program), logged (the stack
     #: trace names its file), configuration (it has changed a file that the service reads), script (its installation
     #: restarts the service), runtime (it belongs to the service's language), library (the service loads or needs it),
+    #: network (it sets up the network, which is lost),
     #: neighbour (it belongs to another service of the target), installation (dpkg could not install it), and for an
     #: application updater (its updater has changed it) or updater_ran (that has ended with the same version).
     why: Word = ""
@@ -323,6 +325,12 @@ class PatchReport:
     unreadable: Sentence | None = None
     #: The addresses beside loopback on which the target listened on port 53 before the job; null if it has not looked.
     dns_addresses: Annotated[list[Word], MaxLen(MAX_DNS_ADDRESSES)] | None = None
+    #: Its connections with other machines before the job; null if it has not looked.
+    connections: Annotated[list[Connection], MaxLen(MAX_CONNECTIONS)] | None = None
+    #: Of a dry run with ``client``: its result.
+    as_client: ClientResult | None = None
+    #: How the guests that use the target have worked after this job; added by the control plane.
+    clients: Annotated[list[ClientResult], MaxLen(MAX_CLIENTS)] = field(default_factory=list)
     #: After a bad result of the probes: what the failing services said, and the likeliest packages first.
     evidence: Annotated[list[SavedEvidence], MaxLen(MAX_EVIDENCE)] = field(default_factory=list)
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
@@ -426,12 +434,14 @@ LISTED = {
     "evidence": SavedEvidence,
     "suspects": Suspect,
     "cautions": Caution,
+    "clients": ClientResult,
     "images": ImageUpdate,
     "updater_results": UpdaterResult,
 }
 SINGLE = {
     "watch": Watch,
     "lock": LockHolder,
+    "as_client": ClientResult,
     "interrupted": Interrupted,
     "system": System,
     "protection": Protection,
@@ -454,6 +464,8 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report["service_changes"] = [ServiceChange(**_known(ServiceChange, item)) for item in changes]
     if (intake := report.get("intake")) is not None:
         report["intake"] = [Intake(**_known(Intake, item)) for item in intake]
+    if (connections := report.get("connections")) is not None:
+        report["connections"] = [Connection(**_known(Connection, item)) for item in connections]
     if (applications := report.get("applications")) is not None:
         report["applications"] = restored_applications(applications)
     if (updaters := report.get("updaters")) is not None:

@@ -232,6 +232,18 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "Its services came back, but were to be watched only after the reboot.",
         "Check that they have stayed up.",
     ),
+    "client_unwell": Code(
+        "warning",
+        "with a failing client",
+        "A guest that uses it has not worked since its restart.",
+        "Restart or repair the application in that guest.",
+    ),
+    "client_unchecked": Code(
+        "warning",
+        "with an unchecked client",
+        "A guest that uses it could not be checked after its restart.",
+        "Check that the application in that guest works.",
+    ),
     "not_rechecked": Code(
         "warning",
         "not checked again",
@@ -283,6 +295,7 @@ CERTAINTY = {
     "logged": "likely: the log names one of its files near the error",
     "configuration": "likely: it changed a file that the service reads",
     "boot": "likely: it takes part in the start",
+    "network": "likely: it sets up the network",
     "script": "possible: its installation restarts the service",
     "runtime": "possible: it belongs to the language of the service",
     "library": "possible: the service loads or needs it",

@@ -18,7 +18,7 @@ from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
 from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan, for_dry_run
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
-from nanny_ops.machine.trust import carried_baseline
+from nanny_ops.machine.trust import carried_baseline, client_check
 from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade, repair_wait
@@ -114,8 +114,10 @@ class Patch(JobOperation[PatchRecord]):
             images=_images(record),
             updaters=_updaters(record, target),
             tries_health_check=record.tries_health_check and record.mode == "dry-run",
+            reads_connections=record.reads_connections,
+            client=record.client,
         )
-        return allowed(job, self._policy)
+        return allowed(client_check.bounded(job, self._policy, self._now()), self._policy)
 
     def amend(self, job: Job, order: Order) -> Job:
         """Return the job with the exclusions and the baseline that came when its start was granted. Raises Refused."""

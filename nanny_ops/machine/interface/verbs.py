@@ -12,6 +12,7 @@ from nanny_ops.machine.interface.plan import KeySignature as KeySignature
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.diagnosis import DiagnosticStep, Scope, StepResults
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.patch import PackageChange
@@ -241,6 +242,10 @@ class ScriptJob:
     updaters: UpdaterPlan | None = None
     #: Whether a dry run also finds out if the health check can read the target.
     tries_health_check: bool = False
+    #: Whether a dry run reads the target's connections even without that.
+    reads_connections: bool = False
+    #: Of a dry run: the check of its guest as the client of a server that is changed.
+    client: ClientCheck | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

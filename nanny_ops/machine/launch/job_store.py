@@ -219,10 +219,9 @@ def _written(job: Job) -> bytes:
         _shorten_plan(order["plan"])
     if job.output == "packages":
         del order["output"]
-    if job.images is None:
-        del order["images"]
-    if job.updaters is None:
-        del order["updaters"]
+    for name in ("images", "updaters", "reads_connections", "client"):
+        if not order[name]:
+            del order[name]
     return json.dumps(order, sort_keys=True).encode()
 
 

@@ -10,6 +10,7 @@ from typing import Any, Literal
 from msgspec import UNSET, Struct, UnsetType, field
 
 from nanny_ops.protocol.application import Applications, ImageUpdate
+from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Protection, SavedEvidence, ServiceChange, Suspect, Watch
@@ -206,6 +207,9 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     unreadable: str | None = None
     #: The addresses on which the target listened on port 53 before the change; None if the job has not looked.
     dns_addresses: list[str] | None = None
+    #: As in ``PatchReport``.
+    connections: list[Connection] | None = None
+    as_client: ClientResult | None = None
     #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
     baseline: dict[str, Any] | None = None
     #: The services that ran before the change; only releases up to 0.2 have recorded it, in place of a profile.
@@ -346,8 +350,10 @@ ONLY_REPORTED = frozenset(
         "abilities",
         "appliance",
         "applications",
+        "as_client",
         "boot_services",
         "clone_failure",
+        "connections",
         "discarded_seconds",
         "evidence",
         "images_left",

@@ -31,6 +31,7 @@ from nanny_ops.machine.procedure import (
 )
 from nanny_ops.machine.procedure.applications import listing, update
 from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
+from nanny_ops.machine.procedure.health.network import client_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -126,6 +127,8 @@ class Workflow:
             watch=result.to_report(context),
             unreadable=readability.recorded(context),
             dns_addresses=facts.dns_addresses,
+            connections=facts.connections,
+            as_client=facts.as_client,
             evidence=facts.evidence,
             suspects=facts.suspects,
             applications=facts.applications,
@@ -170,7 +173,9 @@ class Workflow:
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
             self._step(hook.step_name(number), partial(hook.run, context, number))
         in_dry_run = context.plan.dry_run_probes and {item.kind for item in context.plan.probes} <= STATELESS
-        if context.plan.verifies and context.job.dry_run:
+        if context.job.client is not None:
+            self._step("probe", partial(client_check.run, context, context.job.client))
+        elif context.plan.verifies and context.job.dry_run:
             self._step("probe", partial(checks.look_again, context))
         elif context.plan.probes and (in_dry_run or not context.job.dry_run):
             self._step("baseline", lambda: probe.baseline(context))

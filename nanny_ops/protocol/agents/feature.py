@@ -84,6 +84,8 @@ REHEARSAL = "rehearsal"
 CLONE_ONLY = "clone-only"
 #: Knows ``own_scripts`` in its policy, and has the commands ``allow`` and ``withdraw``.
 STRICT_POLICY = "strict-policy"
+#: Reports the connections of guests, and checks a guest around the change of its server.
+CLIENT_CHECK = "client-check"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -116,6 +118,7 @@ FEATURES: dict[str, str] = {
     REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
     UPDATERS: "run_updaters, which other agents ignore",
+    CLIENT_CHECK: "nothing; the clients of a patched server are checked",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
@@ -149,6 +152,7 @@ ANNOUNCED: tuple[str, ...] = (
     CLONE_ONLY,
     WAY_BACK_CHECK,
     CARRIED_BASELINE,
+    CLIENT_CHECK,
     UPDATERS,
     UNDO_LOSSES,
 )

@@ -57,6 +57,8 @@ class StepEnd(StrEnum):
     UNHEALTHY = "unhealthy"
     #: The job found the guest unhealthy, and could not roll it back since it had moved to another node by then.
     BROKEN_AND_MOVED = "broken_and_moved"
+    #: The guest has passed its own check, but a guest that uses it fails since, even after a restart.
+    BROKE_CLIENTS = "broke_clients"
     #: The guest ran before its reboot, and Proxmox VE cannot start it.
     DID_NOT_START = "did_not_start"
     #: The virtual machine was started, and neither its guest agent nor its network shows that it has booted.
@@ -160,6 +162,7 @@ TABLE: dict[StepEnd, Row] = {
     # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.
     StepEnd.UNHEALTHY: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.BROKEN_AND_MOVED: Row(Change.BROKEN, Next.ROLL_BACK),
+    StepEnd.BROKE_CLIENTS: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.DID_NOT_START: Row(Change.BROKEN, Next.ROLL_BACK),
     StepEnd.DID_NOT_BOOT: Row(Change.BROKEN, Next.ROLL_BACK),
     # A repair in place discards nothing, so the job tries that first. All three hold the package back.

@@ -34,7 +34,7 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
             return [*_units(guest), "end"]
         case "signs":
             return ["signs", "end"]
-        case "next_start" | "runtimes" | "servers" | "plugins" | "listeners" | "containers":
+        case "next_start" | "runtimes" | "servers" | "plugins" | "listeners" | "network" | "containers":
             return ["end"]
         case "start":
             if guest.unit in arguments:

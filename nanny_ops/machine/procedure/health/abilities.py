@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 
 from nanny_ops.machine.procedure.health.asking.differences import OK, WARNING
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network import losses as network_losses
 from nanny_ops.machine.procedure.health.services import RECENT
 from nanny_ops.machine.procedure.health.web import pages
 from nanny_ops.protocol.logic.package_list import plain
@@ -17,7 +18,12 @@ from nanny_ops.protocol.patch_report import MAX_PATHS, MAX_STEPS, Abilities
 def of(look: Look) -> Abilities:
     """Return the abilities by the names that a loss would have."""
     found: dict[str, set[str]] = {}
-    for name, ability in (*_of_answers(look), *_of_pages(look), *_of_profile(look)):
+    for name, ability in (
+        *_of_answers(look),
+        *_of_pages(look),
+        *_of_profile(look),
+        *network_losses.abilities(look.network),
+    ):
         found.setdefault(plain(name)[:255], set()).add(plain(ability)[:255])
     return {name: sorted(found[name])[:MAX_STEPS] for name in list(found)[:MAX_PATHS]}
 

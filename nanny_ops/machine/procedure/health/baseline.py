@@ -63,6 +63,7 @@ class BaselineStore:
     """The baselines below a state directory."""
 
     state_dir: Path
+    folder: str = FOLDER
 
     @classmethod
     def of(cls, context: JobContext) -> Self:
@@ -88,10 +89,16 @@ class BaselineStore:
                 if other.stat().st_mtime < oldest:
                     other.unlink()
 
+    def forget_last_look(self, vmid: int | None) -> None:
+        """Let the next check of a target's patch compare only with the state before that patch."""
+        with contextlib.suppress(OSError, msgspec.DecodeError):
+            found = msgspec.json.decode(self._path(vmid, is_carried=False).read_bytes(), type=Baseline)
+            self.write(vmid, replace(found, last=None))
+
     def _path(self, vmid: int | None, is_carried: bool) -> Path:
         # A carried one must not replace the node's own, nor pass for that with an agent of an earlier release.
         suffix = ".carried.json" if is_carried else ".json"
-        return self.state_dir / FOLDER / f"{HOST if vmid is None else vmid}{suffix}"
+        return self.state_dir / self.folder / f"{HOST if vmid is None else vmid}{suffix}"
 
 
 def of_job(context: JobContext) -> Baseline | None:

@@ -26,6 +26,8 @@ from nanny_ops.machine.procedure.health.finding import (
     unknown,
 )
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network import losses as network_losses
+from nanny_ops.machine.procedure.health.network import outage
 from nanny_ops.machine.procedure.health.services import Services
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.health.web import pages, web_ports
@@ -82,7 +84,8 @@ def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> li
     found += differences.of_answers(course.before, now)
     found += differences.of_publishers(course.before, now)
     found += differences.of_plugins(course.before, now)
-    return _with_signs(found, services, unsteady)
+    found = [*network_losses.find(course.before.network, now.network), *_with_signs(found, services, unsteady)]
+    return outage.excuse(found, course.before.network, now.network)
 
 
 def _of_services(steady: list[Item], services: Services, containers: Containers) -> list[Finding]:

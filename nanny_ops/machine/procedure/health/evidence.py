@@ -14,6 +14,7 @@ from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network import losses as network_losses
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import LogEnds
@@ -66,6 +67,9 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
         named += [one for one in others if one.name not in {other.name for other in named}]
     is_down = any(one.change.item.kind in ("service", "port") and one.unit in leads.units for one in findings)
     named = updater_suspects.ranked(baseline.applications, named, leads.units, is_service_down=is_down)
+    # Without its network, any service of a target may fail.
+    of_network = network_losses.suspects(findings, baseline.packages)
+    named = [*of_network, *(one for one in named if one.name not in {other.name for other in of_network})]
     context.remember(suspects=named)
 
 

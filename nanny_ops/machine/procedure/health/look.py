@@ -14,6 +14,7 @@ from nanny_ops.machine.procedure.health import container, listeners, shell, unit
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site
+from nanny_ops.machine.procedure.health.network import reading as network_reading
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.text.redaction import masked_text
@@ -30,6 +31,7 @@ _SUBJECTS = (
     "databases and sockets",
     "its own checks",
     "the processes behind its ports",
+    "its network",
     "containers",
 )
 #: Where the admin of a target keeps its own checks.
@@ -154,6 +156,11 @@ class Look:
     def listeners(self) -> list[Listener]:
         """Return the processes behind the TCP ports."""
         return listeners.parse(self.rows)
+
+    @cached_property
+    def network(self) -> network_reading.Network:
+        """Return the addresses, routes, name servers and connections."""
+        return network_reading.parse(self.rows)
 
     @cached_property
     def sites(self) -> list[Site]:
@@ -361,8 +368,14 @@ def queries(
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
         shell.query("listeners", seconds=90, max_output=14_000),
+        network_query(),
         *([containers] if before is None or before.engine else []),
     ]
+
+
+def network_query() -> Query:
+    """Return the query that reads the network and the connections."""
+    return shell.query("network/network", seconds=60, max_output=16_000)
 
 
 def next_start_query(*arguments: str) -> Query:

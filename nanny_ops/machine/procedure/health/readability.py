@@ -4,6 +4,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import dns_port, look
 from nanny_ops.machine.procedure.health.asking import differences
+from nanny_ops.machine.procedure.health.network import reading as network_reading
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
@@ -11,7 +12,12 @@ from nanny_ops.protocol.logic.package_list import plain
 
 def record(context: JobContext) -> None:
     """Take one look if the order asks for it. It changes nothing, asks no service, and runs no check of the admin."""
-    if not context.job.tries_health_check or context.cancelled:
+    if context.cancelled:
+        return
+    if not context.job.tries_health_check:
+        if context.job.reads_connections and context.journal.facts.connections is None:
+            (answer,) = target_query.run_queries(context.target, [look.network_query()])
+            context.remember(connections=network_reading.parse(answer.output.splitlines()).connections())
         return
     try:
         seen = look.parse(target_query.run_queries(context.target, look.queries(None, read_only=True)))
@@ -19,6 +25,7 @@ def record(context: JobContext) -> None:
         context.remember(unreadable=str(error))
     else:
         context.remember(unreadable=differences.unrunnable(seen), dns_addresses=dns_port.addresses(seen.served))
+        context.remember(connections=seen.network.connections())
 
 
 def recorded(context: JobContext) -> str | None:

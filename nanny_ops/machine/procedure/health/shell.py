@@ -24,10 +24,10 @@ OWN_PROGRAM = Path(__file__).with_name("own_program.sh")
 
 def query(name: str, *arguments: str, seconds: int, max_output: int) -> Query:
     """Return the query that runs a script; the arguments are passed as such, and never become part of it."""
-    return Query(argv=["sh", "-c", _text(name), name, *arguments], seconds=seconds, max_output=max_output)
+    return Query(argv=["sh", "-c", _text(name), Path(name).name, *arguments], seconds=seconds, max_output=max_output)
 
 
 @cache
 def _text(name: str) -> str:
     parts = [*_PARTS.get(name, ()), name]
-    return compact("".join(Path(__file__).with_name(f"{part}.sh").read_text("ascii") for part in parts))
+    return compact("".join((Path(__file__).parent / f"{part}.sh").read_text("ascii") for part in parts))

@@ -19,6 +19,7 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network import outage
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.probe_checks import Health
@@ -80,6 +81,8 @@ class Watcher:
             is_carried = self._baseline is not None and self._baseline.is_carried
             seen = fetching.again(context, judgement.course, look.parse(answers), is_carried=is_carried)
             seen = replace(seen, answers=caller.again(context, judgement.course, seen))
+            if not is_carried:  # a forged baseline could name any machine
+                seen = outage.with_tries(context.target, judgement.course.before, seen, judgement.findings)
         except (MachineError, StepFailed) as error:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
             judgement.miss(str(error), context.pace.tick(), stopped=stopped)
@@ -115,7 +118,7 @@ class Watcher:
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
-        self._context.remember(abilities=abilities.of(seen))
+        self._context.remember(abilities=abilities.of(seen), connections=seen.network.connections())
         if self._stage == "before":
             self.health = True, ""
             self._keep_baseline(seen)

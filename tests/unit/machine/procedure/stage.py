@@ -23,7 +23,7 @@ from tests.fakes import question_round
 from tests.fakes.guest_node import NODE, GuestNode
 from tests.unit.machine.proxmox.recorded import Time
 
-LOOK = ("units", "next_start", "runtimes", "signs", "servers", "plugins", "listeners", "containers")
+LOOK = ("units", "next_start", "runtimes", "signs", "servers", "plugins", "listeners", "network", "containers")
 LIST = b'[{"name":"app","version":"2"}]\n'
 UNIT = Probe(kind="unit", unit="app.service")
 DF = "Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/x 9 9 4194304 1% /\n"

@@ -147,4 +147,5 @@ def test_a_target_without_docker_is_asked_in_one_call_and_only_once() -> None:
         "servers",
         "plugins",
         "listeners",
+        "network",
     ]
