@@ -41,6 +41,14 @@ def appliance_function() -> str:
     return _common_function("appliance")
 
 
+def restart_functions() -> str:
+    """Return the shell functions that decide whether a service may be restarted, and that restart it."""
+    common = (FOLDER / "common.sh").read_text("ascii")
+    start = common.index("\nawk_matches='")
+    matches = common[start : common.index("\n'\n", start) + 3]
+    return matches + (FOLDER / "services.sh").read_text("ascii").partition("\nnamed_services() {")[0] + "\n"
+
+
 def _common_function(name: str) -> str:
     text = (FOLDER / "common.sh").read_text("ascii")
     start = text.index(f"\n{name}() {{\n") + 1

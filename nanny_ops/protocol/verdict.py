@@ -113,7 +113,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     "would_not_start": Code(
         "degraded",
         "would lose a service at the next start",
-        "It works now, but would lose a service at its next start.",
+        "It would lose a service at its next start.",
         f"Repair it before its next reboot, or go back with {_ROLL_BACK}.",
         "rollback",
     ),

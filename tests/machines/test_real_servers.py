@@ -56,7 +56,7 @@ FAULTS = {
         "postconf -e virtual_alias_maps=hash:/etc/postfix/missing; postfix reload",
         "postconf -X virtual_alias_maps; postfix reload",
         "SMTP on port 25 of postfix@-.service no longer accepts a",
-        "weak",
+        "lost",
     ),
     "mail has no key": (
         "postconf -e smtpd_tls_key_file=/missing; postfix reload",
@@ -74,7 +74,7 @@ FAULTS = {
         "redis-cli config set min-replicas-to-write 1",
         "redis-cli config set min-replicas-to-write 0",
         "no longer accepts writes: it answers '-NOREPLICAS",
-        "weak",
+        "lost",
     ),
     "PostgreSQL rejects logins": (
         "sed -i '1i host all all all reject' /etc/postgresql/15/main/pg_hba.conf; pg_ctlcluster 15 main reload",
@@ -86,37 +86,37 @@ FAULTS = {
         "mariadb -e 'SET GLOBAL read_only = 1'",
         "mariadb -e 'SET GLOBAL read_only = 0'",
         "MySQL on /run/mysqld/mysqld.sock of mariadb.service no longer accepts writes",
-        "weak",
+        "lost",
     ),
     "the certificate is another": (
         "certificate /etc/ssl/site other.example.test; systemctl restart nginx",
         "certificate /etc/ssl/site $NAME; systemctl restart nginx",
         "had a certificate for guest.example.test, and now has one for other.example.test",
-        "weak",
+        "lost",
     ),
     "a timer's program is gone": (
         "mv /usr/sbin/logrotate /root",
         "mv /root/logrotate /usr/sbin",
         "logrotate.service would not start when it is called",
-        "weak",
+        "lost",
     ),
     "a socket's service is masked": (
         "ln -s /dev/null /etc/systemd/system/fcgiwrap.service; systemctl daemon-reload",
         "rm /etc/systemd/system/fcgiwrap.service; systemctl daemon-reload",
         "fcgiwrap.service would not start when it is called: its unit is masked",
-        "weak",
+        "lost",
     ),
     "the environment behind a socket is of another Python": (
         "mv /opt/venv/lib/python3.11 /opt/venv/lib/python3.10",
         "mv /opt/venv/lib/python3.10 /opt/venv/lib/python3.11",
         "shop@0.service would not start when it is called: its virtual environment",
-        "weak",
+        "lost",
     ),
     "a job of cron lacks its interpreter": (
         "sed -i '1s|.*|#!/usr/bin/env python2|' /usr/local/bin/dump",
         "sed -i '1s|.*|#!/bin/sh|' /usr/local/bin/dump",
         "cron:/usr/local/bin/dump would not start when it is called",
-        "weak",
+        "lost",
     ),
 }
 
@@ -240,7 +240,7 @@ printf '[Service]\nExecStart=/usr/local/bin/plain\n' >/etc/systemd/system/plain.
         guest.sh(f"touch /etc/deaf; {restart}")
         guest.findings(course)
         assert guest.findings(course) == {
-            "TCP port 7000 of plain.service is open, but nobody accepts its connections": "weak"
+            "TCP port 7000 of plain.service is open, but nobody accepts its connections": "lost"
         }
 
 

@@ -37,6 +37,7 @@ _AFTER_ROLLBACK = (
     StepEnd.ROLLED_BACK,
     StepEnd.ROLLED_BACK_UNCHECKED,
     StepEnd.ROLLBACK_FAILED,
+    StepEnd.LOSS_STAYS,
 )
 
 

@@ -38,7 +38,9 @@ def roll_back(context: JobContext) -> str:
         return _roll_back(context)
     except StepFailed as error:
         # Whatever has failed, the guest was changed; an end such as "moved" would say that it was not.
-        end = StepEnd.BROKEN_AND_MOVED if error.end is StepEnd.BROKEN_AND_MOVED else StepEnd.ROLLBACK_FAILED
+        end = StepEnd.ROLLBACK_FAILED
+        if error.end is StepEnd.BROKEN_AND_MOVED or error.end is StepEnd.LOSS_STAYS:
+            end = error.end
         context.remember(end=end)
         raise StepFailed(Outcome.ROLLBACK_FAILED, error.problem.reason, end=end) from error
 
@@ -71,6 +73,9 @@ def _roll_back(context: JobContext) -> str:
     # The probes do not need the API, so its failure excuses no loss that they have seen.
     if not found.is_acceptable and (unseen := _out_of_sight(context.pve, is_worse=found.state == "worse")):
         return _leave_unchecked(context, steps.name, unseen)
+    if _are_updates_cleared(context):
+        context.remember(suspects=[])
+        raise StepFailed(Outcome.ROLLBACK_FAILED, health.not_the_updates(steps.name), end=StepEnd.LOSS_STAYS)
     if not found.is_acceptable:
         raise StepFailed(Outcome.ROLLBACK_FAILED, found.after_rollback(steps.name))
     context.remember(end=StepEnd.ROLLED_BACK)
@@ -86,6 +91,16 @@ def _check(context: JobContext) -> Health:
     probes = probe.run_until_healthy(context, "after_rollback", check_cancelled=False)
     changes = result.changes(context, "after_rollback")
     return health.compare(probes, probe.not_passed_before(context), changes, result.watch(context, "after_rollback"))
+
+
+def _are_updates_cleared(context: JobContext) -> bool:
+    """Return whether the guest went back only for losses that it still has."""
+    watch = result.watch(context)
+    if not context.plan.undo_losses or watch is None or watch.result != "broken":
+        return False
+    if context.journal.facts.script_outcome is Outcome.SCRIPT_FAILED:
+        return False
+    return health.loss_stays(result.changes(context), result.changes(context, "after_rollback"))
 
 
 def _out_of_sight(pve: PveGuest, *, is_worse: bool) -> str:

@@ -4,10 +4,11 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from nanny_ops.protocol.patch_report import PatchReport, ProbeResult, ServiceChange, Watch
+from nanny_ops.protocol.patch_report import LATENT, PatchReport, ProbeResult, ServiceChange, Watch
 
 #: The name of the probe that compares all services with their state before the patch.
 SERVICES = "services"
+_DOWN = ("gone", "failed", "crashing")
 
 
 @dataclass(frozen=True)
@@ -34,6 +35,26 @@ class Health:
         if self.state == "unproven":
             return f"{start}; the guest runs, but no probe has shown that it is healthy."
         return f"{start}; the guest is as healthy as before."
+
+
+def loss_stays(patched: Sequence[ServiceChange] | None, restored: Sequence[ServiceChange] | None) -> bool:
+    """Return whether a guest has each of its losses after the rollback too, which clears its updates."""
+    lost = [change for change in patched or () if change.lost]
+    return bool(lost) and all(any(_is_same_loss(one, other) for other in restored or ()) for one in lost)
+
+
+def _is_same_loss(earlier: ServiceChange, later: ServiceChange) -> bool:
+    if not later.lost or (earlier.kind, earlier.name) != (later.kind, later.name):
+        return False
+    # A rollback starts the guest anew, so a service that could not start again is down by now.
+    if later.how in _DOWN:
+        return earlier.how in (*_DOWN, *LATENT)
+    return later.how == earlier.how
+
+
+def not_the_updates(snapshot: str) -> str:
+    """Return the sentence about a guest whose loss stays."""
+    return f"Rolled back to {snapshot}, but the loss stays, so the updates are not its cause."
 
 
 def excused_by(patch: PatchReport) -> set[str]:

@@ -40,6 +40,8 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
             if guest.unit in arguments:
                 guest.start_service(guest.stage.seconds())
             return []
+        case "restart":  # no simulated fault ends by a restart
+            return list(arguments[1:])
         case "evidence":
             is_failing = guest.service_has_failed and guest.unit in arguments
             return ["", "--", "fatal: unknown option 'listen' in the configuration"] if is_failing else ["", "--"]

@@ -122,7 +122,7 @@ def _row_without_words(row: str) -> str:
     fields = row.split("\t")
     if len(fields) < 2:
         return row
-    if fields[0] in ("answer", "plugin", "telling_journal", "telling_file"):
+    if fields[0] in ("answer", "plugin", "telling_journal", "telling_file", "repeats"):
         fields[-1] = ""
     elif fields[0] in ("check", "proof") and fields[-1].strip():  # an empty one says that the test has passed
         fields[-1] = "it failed"

@@ -69,7 +69,7 @@ class Containers:
             yield unknown(DOCKER, "did not answer before the patch, so its containers are not compared", 0)
         if problem := self.services.now.proof:
             predicate = f"runs, but can no longer start a container: {problem.rstrip('.')}"
-            yield loss(DOCKER, "cannot_start", predicate, "weak", ONCE_MORE)
+            yield loss(DOCKER, "cannot_start", predicate, "lost", ONCE_MORE)
 
     def _health(self, item: Item, old: Container, present: Container) -> Finding | None:
         if old.health == "unhealthy":
@@ -80,7 +80,9 @@ class Containers:
             return None
         # If no container was restarted, the check more likely fails for a reason outside the guest.
         is_ours = any(name.startswith(CONTAINER) for name in self.services.course.up_since)
-        weight: Weight = "firm" if old.health == "healthy" and is_ours else "weak"
+        weight: Weight = "weak"
+        if old.health == "healthy":
+            weight = "firm" if is_ours else "lost"
         return replace(loss(item, "failed", "fails its healthcheck", weight, RETRYING), explains=True)
 
     def _listeners(self, item: Item, old: Container, present: Container) -> Finding | None:

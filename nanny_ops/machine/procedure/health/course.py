@@ -3,6 +3,7 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
+from nanny_ops.machine.procedure.health.activity import databases
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit
@@ -28,6 +29,11 @@ class Course:
     #: Since when each service that was started after the patch began has been up.
     up_since: dict[str, float] = field(default_factory=dict)
     busy: set[str] = field(default_factory=set)
+    #: Whether a database has been at work since the look before the last.
+    is_database_busy: bool = False
+    #: The services whose restart for a lost function was considered, and those that were restarted.
+    considered: set[str] = field(default_factory=set)
+    remedied: set[str] = field(default_factory=set)
     #: The services that the watch has started once more.
     started: set[str] = field(default_factory=set)
     #: The IDs of the images that the patch has replaced.
@@ -71,6 +77,8 @@ class Course:
                 self.up_since.pop(name, None)
             elif name not in self.up_since or old is None or old.pid != unit.pid:
                 self.up_since[name] = at - (max(0.0, look.time - unit.started) if unit.started else 0)
+        if self.last is not None and self.last_at is not None:
+            self.is_database_busy = databases.is_at_work(self.before, self.last, look, at - self.last_at)
         self.ports.add(self.before, look)
         self._add_signs(look, at)
         self.last, self.last_at = look, at
@@ -99,7 +107,8 @@ class Course:
             life = (at - self.up_since.get(unit.name, at)) / max(1, count)
             self.longest_life[unit.name] = max(life, self.longest_life.get(unit.name, 0))
         used = (unit.cpu_seconds or 0) - (old.cpu_seconds or 0)
-        if unit.name in self.up_since and not self.restarts[unit.name] and used > BUSY * (at - self.last_at):
+        has_crashed = self.restarts[unit.name] > int(unit.name in self.remedied)
+        if unit.name in self.up_since and not has_crashed and used > BUSY * (at - self.last_at):
             self.busy.add(unit.name)
 
 

@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health import drawn_ports, signs
+from nanny_ops.machine.procedure.health.activity import requests
 from nanny_ops.machine.procedure.health.asking import differences
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.containers import Containers
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import (
-    ONCE_MORE,
     RETRYING,
     SILENT,
     WRONG,
@@ -31,6 +31,7 @@ from nanny_ops.machine.procedure.health.network import outage
 from nanny_ops.machine.procedure.health.services import Services
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.health.web import pages, web_ports
+from nanny_ops.protocol.patch_report import LATENT
 
 #: Services whose listeners belong to the jobs and logins that they run.
 _RUNNERS = ("", "cron.service", "crond.service", "cronie.service", "atd.service", "rc-local.service")
@@ -151,12 +152,16 @@ def _with_signs(findings: list[Finding], services: Services, unsteady: Collectio
     """Add the signs of trouble; a weak one, such as new log errors, only if its service has no other finding."""
     found = list(findings)
     course = services.course
-    for sign in (*signs.find(course, services.now), *services.complaints(), *signs.complaints(course, services.now)):
+    now = services.now
+    complaints = (*services.complaints(), *signs.complaints(course, now))
+    for sign in (*signs.find(course, now), *requests.find(course, now), *complaints):
         item = sign.change.item
         if (item.kind, item.name) in unsteady:
             continue
-        has_other_finding = any(finding.unit == sign.unit and finding.weight != "note" for finding in found)
-        if sign.weight == "firm" or not has_other_finding:
+        # That a service would not start again says nothing of how it works now.
+        weights = {one.weight for one in found if one.unit == sign.unit and one.change.how not in LATENT}
+        weaker = {"note", "weak"} if sign.weight == "lost" else {"note"}
+        if sign.weight == "firm" or weights <= weaker:
             found.append(sign)
     return found
 
@@ -172,7 +177,7 @@ def _of_pages(before: Look, now: Look) -> Iterator[Finding]:
         port = open_ports.get(page.port.name)
         if port is None:
             if _has_lost_its_high_port(page.port, before, now):
-                yield loss(item, "gone", "is gone, since its port is closed", "weak", SILENT)
+                yield loss(item, "gone", "is gone, since its port is closed", "lost", SILENT)
         elif page.url not in now.pages:
             # An earlier release asked each site on every port, also on those that do not serve it.
             was_guessed = bool(page.site) and before.schemes is None
@@ -195,7 +200,7 @@ def _of_page(page: pages.Page, item: Item, before: Look, now: Look) -> Finding |
         return None
     # The machine behind a proxy may be patched at the same time, and a rollback of the proxy would not fix it.
     is_relayed = _may_be_relayed(page, state, before, now)
-    weight: Weight = "firm" if how == "down" and not is_relayed else "weak"
+    weight: Weight = "firm" if how == "down" and not is_relayed else "lost"
     # Status 503 is how an application says that it is in maintenance, as during its migration. Others open their
     # port at once, and say nothing until they have loaded.
     is_silent = state == profile.NO_ANSWER and not web_ports.is_known(page.port, before)
@@ -284,8 +289,8 @@ class _Listeners:
         if not change.lost:
             return Finding(change, "note")
         if item.kind == "timer":
-            return Finding(change, "weak", ONCE_MORE)
-        # UDP ports and Unix sockets also come and go in a sound service, so their loss is only weak evidence.
+            return self.services.of_timer(change)
+        # UDP ports and Unix sockets also come and go in a sound service, so their loss is no firm evidence.
         is_tcp = item.name.startswith("tcp/")
         weight: Weight = "firm" if is_tcp or item.kind == "cluster" else "weak"
         if not self.services.before.has_systemd:  # nothing tells whose listener it was
@@ -293,14 +298,16 @@ class _Listeners:
         if item.unit in _RUNNERS and item.program not in ("", "systemd"):
             return self._of_job_or_login(change)
         if item.unit and not self._was_restarted(item.unit):
-            return Finding(change, "weak", RETRYING)  # the same process as before may open and close it by itself
+            # The same process as before may open and close a port by itself, but hardly a usual and public one.
+            is_fixed = is_tcp and not item.on_loopback and int(item.name[4:]) < drawn_ports.UNUSUAL
+            return Finding(change, "lost" if is_fixed else "weak", RETRYING)
         is_public = is_tcp and not item.on_loopback
         has_moved = self._has_moved(item)
         if has_moved and not is_public and change.how == "gone":
             return self._of_moved_local_listener(change)
         if change.how == "loopback" or (is_public and has_moved):  # other machines no longer find it
             return Finding(change, "firm", WRONG)
-        return self._of_unopened_listener(change, weight)
+        return self._of_unopened_listener(change, "firm" if weight == "firm" else "lost")
 
     def _of_job_or_login(self, change: Change) -> Finding:
         """Return the finding about the listener of a program that cron or a user had started."""
@@ -326,7 +333,7 @@ class _Listeners:
         unit = now.find(name)
         # Without its CPU time, nothing tells a service that hangs from one that works on its start.
         if unit is None or unit.cpu_seconds is None:
-            weight = "weak"
+            weight = "lost"
         start_timeout = unit.start_timeout if unit else 0
         return Finding(change, weight, max(SILENT, start_timeout), explains=True)
 

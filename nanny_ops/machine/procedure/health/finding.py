@@ -41,7 +41,7 @@ class Finding:
     def unit(self) -> str:
         """Return the service that it is about; empty if that is unknown."""
         item = self.change.item
-        return item.name if item.kind == "service" else item.unit
+        return item.name if item.kind in ("service", "timer") else item.unit
 
 
 def loss(item: Item, how: str, predicate: str, weight: Weight, patience: float, *, startable: bool = False) -> Finding:

@@ -11,17 +11,23 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change
 from nanny_ops.machine.procedure.health import difference
+from nanny_ops.machine.procedure.health.activity import requests
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.course import Course
-from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding
+from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.remedy import restart
 
 #: Seconds for which a service that was restarted must stay up.
 STEADY = 45
 #: Seconds for which all must stay well after the last finding has gone.
 SETTLED = 15
-#: Seconds after which a watch ends, whatever it has seen.
+#: Seconds after which a watch ends, unless the target is at work.
 LIMIT = 900
+#: Seconds for which a target that is at work, as in a migration, is waited for.
+AT_WORK = 1800
+#: Seconds within which a function must be back after the restart of its service.
+AFTER_RESTART = 45
 #: Seconds for which a target may be unreadable.
 UNREADABLE = 120
 #: Seconds for which a reboot waits for jobs in progress, such as a backup; after them the reboot is left for later.
@@ -52,6 +58,8 @@ class Judgement:
     is_rolled_back: bool = False
     #: Whether the target is a clone without a network.
     is_clone: bool = False
+    #: Whether a lost function gets a restart, and is firm evidence if it lasts; see ``PatchOptions.undo_losses``.
+    undoes_losses: bool = False
     #: Says whether the watch may start or restart a service, given its name and the present look.
     allows_start: Callable[[str, Look], bool] = any_service
     #: Those of the last look. Once the watch has ended, the findings that ended it come first.
@@ -59,10 +67,16 @@ class Judgement:
     #: healthy, degraded, broken or unknown, as in ``Watch``.
     result: str = ""
     reason: str = ""
+    #: The services that the caller is to restart now, since a function of theirs has stayed lost.
+    to_remedy: list[str] = field(default_factory=list)
     #: Seconds until the next look is worth its cost.
     pause: float = MIN_PAUSE
     #: Since when each open finding has lasted, by its key.
     _since: dict[tuple[str, str, str], float] = field(default_factory=dict)
+    #: The same, whether it was excused or not.
+    _seen_since: dict[tuple[str, str, str], float] = field(default_factory=dict)
+    #: Seconds after which the watch ends.
+    _limit: float = LIMIT
     #: When a finding was last waited for.
     _troubled_at: float | None = None
     #: Since when all looks have failed; None if the last one was read.
@@ -122,6 +136,9 @@ class Judgement:
 
         It is steady once each restarted service has stayed up long enough. With ``may_start``, the caller will start
         the services of :meth:`to_start`, so their patience begins only after that.
+
+        With :attr:`undoes_losses` a lost function is firm too, once no job is in progress and the services of
+        :attr:`to_remedy` were restarted in vain.
         """
         self._unread_since = None
         self.course.add(look, at, self.pause)
@@ -129,11 +146,17 @@ class Judgement:
         if self.is_rolled_back or self.is_clone:
             self.findings = [_as_note_if_harmless(finding) for finding in self.findings]
         self._update_timers(at, may_start=may_start)
+        self._extend_limit(at)
 
         due = [finding for finding in self._open() if self._patience_left(finding, at) <= 0]
+        is_over = at - self.began >= self._limit
+        self.to_remedy = []
+        if self._goes_back and is_over:
+            due += [finding for finding in self._never_back(look, at) if finding not in due]
+        elif self._goes_back:
+            due = self._without_remedies(due, look, may_start=may_start)
         waited_for = [finding for finding in self._open() if finding not in due]
-        firm = [finding for finding in due if finding.weight == "firm"]
-        is_over = at - self.began >= LIMIT
+        firm = [finding for finding in due if self._is_firm(finding)]
         if waited_for:
             self._troubled_at = at
 
@@ -148,12 +171,22 @@ class Judgement:
         else:
             self._end(_result_of(due), due)
 
+    def note_restarts(self, names: Collection[str], at: float) -> None:
+        """Record which of :attr:`to_remedy` could be restarted, and give their functions time to come back."""
+        self.course.considered.update(self.to_remedy)
+        self.course.remedied.update(names)
+        if not names:
+            return
+        self._limit = max(self._limit, at - self.began + SILENT)
+        for finding in self._open():
+            self._since[finding.key] = max(self._since[finding.key], at + AFTER_RESTART - finding.patience)
+
     def miss(self, why: str, at: float, *, stopped: bool) -> None:
         """Take into account that a look has failed; ``stopped`` if the guest does not run any more."""
         if self._unread_since is None:
             self._unread_since = at
         self.pause = MAX_PAUSE / 2
-        if at - self._unread_since < UNREADABLE and at - self.began < LIMIT:
+        if at - self._unread_since < UNREADABLE and at - self.began < self._limit:
             return
         self.findings = []  # those of an earlier look may be over by now
         if stopped:
@@ -171,8 +204,51 @@ class Judgement:
         """Return the findings that may count against the target: all but the notes."""
         return [finding for finding in self.findings if finding.weight != "note"]
 
+    @property
+    def _goes_back(self) -> bool:
+        """Return whether a lost function breaks the target. After a rollback each is waited for, to see what stays."""
+        return self.undoes_losses and not self.is_rolled_back
+
+    def _is_firm(self, finding: Finding) -> bool:
+        return finding.weight == "firm" or (finding.weight == "lost" and self._goes_back)
+
+    def _without_remedies(self, due: list[Finding], look: Look, *, may_start: bool) -> list[Finding]:
+        """Return the findings that are due although a job may end or a restart may help; set :attr:`to_remedy`."""
+        # A backup may have taken the function away for its time, and a restart or a rollback would cut it off.
+        if any(unit.is_at_work for unit in look.units.values()):
+            return [finding for finding in due if finding.weight != "lost"]
+        if not may_start:
+            return due
+        names: list[str] = []
+        for finding in filter(self._is_firm, due):
+            services = restart.services_for(finding, self.findings, look)
+            names += [name for name in services if name not in self.course.considered and self._is_start_allowed(name)]
+        self.to_remedy = list(dict.fromkeys(names))
+        return [] if names else due
+
+    def _never_back(self, look: Look, at: float) -> list[Finding]:
+        """At the time limit, return the losses that were long excused; a service that hangs in its start is one."""
+        lasting = []
+        for index, finding in enumerate(self.findings):
+            if at - self._seen_since.get(finding.key, at) < SILENT:
+                continue
+            unit = look.find(finding.unit)
+            if finding.weight == "starting" and unit is not None and unit.sub.startswith("start"):
+                change = replace(finding.change, how="failed", lost=True)
+                self.findings[index] = replace(finding, change=change, weight="lost")
+            lasting.append(self.findings[index])
+        return [finding for finding in lasting if self._is_firm(finding)]
+
+    def _extend_limit(self, at: float) -> None:
+        """While a target works on something that is waited for, leave each finding its whole patience afterwards."""
+        is_loading = self._goes_back and any(one.explains and one.unit in self.course.busy for one in self._open())
+        if self._open() and at - self.began < AT_WORK and (is_loading or self.course.is_database_busy):
+            self._limit = max(self._limit, at - self.began + SILENT + MAX_PAUSE)
+
     def _awaits_start(self, finding: Finding) -> bool:
         """Return whether a finding is about a service that may be started, which is tried only once."""
+        if finding.weight == "lost" and not self.undoes_losses:
+            return False
         return finding.startable and finding.unit not in self.course.started and self._is_start_allowed(finding.unit)
 
     def _is_start_allowed(self, name: str) -> bool:
@@ -181,6 +257,7 @@ class Judgement:
     def _update_timers(self, at: float, *, may_start: bool) -> None:
         """Record since when each open finding has lasted; one that went away and came back begins anew."""
         self._since = {finding.key: self._since.get(finding.key, at) for finding in self._open()}
+        self._seen_since = {key: self._seen_since.get(key, at) for key in self._since}
         for finding in self._open():
             if self._is_excused(finding, at) or (may_start and self._awaits_start(finding)):
                 self._since[finding.key] = at
@@ -200,6 +277,9 @@ class Judgement:
         if finding.patience <= ONCE_MORE:
             return False
         if self._is_a_server_busy(finding):
+            return True
+        may_wait_for_it = finding.change.how in ("gone", "changed", "failed", "refusing", "unaccepted")
+        if may_wait_for_it and self.course.is_database_busy and at - self.began < AT_WORK:
             return True
         for other in self._open():
             if other is finding or not other.explains:
@@ -221,7 +301,8 @@ class Judgement:
     def _pause_for(self, waited_for: list[Finding], at: float) -> float:
         """Return the pause while findings are waited for: it grows with the watch, and ends when the first is due."""
         grown = (at - self.began) / 4
-        until_due = min(self._patience_left(finding, at) for finding in waited_for)
+        left = [self._patience_left(finding, at) for finding in waited_for]
+        until_due = min((seconds for seconds in left if seconds > 0), default=MAX_PAUSE)  # a due one waits for a job
         return max(MIN_PAUSE, min(grown, until_due, MAX_PAUSE / 2))
 
     def _seconds_until_steady(self, at: float) -> float:
@@ -232,6 +313,8 @@ class Judgement:
         if self.is_rolled_back or (self.reboot_follows and not self.jobs):
             steady = 0
         ends = [self.began + JOBS if self.jobs else at]
+        if self.undoes_losses:
+            ends.append(at + requests.seconds_until_shown(self.course))
         for name, since in self.course.up_since.items():
             if self._must_stay_up(name):
                 # One that crashes every 40 seconds has shown nothing by 45 seconds of life.
@@ -278,7 +361,7 @@ class Judgement:
         self.findings = [starting.get(finding, finding) for finding in self.findings]
         lost = [finding for finding in self.findings if finding.change.lost]
         self._end("degraded" if lost else "unknown", [*lost, *starting.values(), *unchecked])
-        self.reason = f"After {LIMIT // 60} minutes: {self.reason}"
+        self.reason = f"After {self._limit // 60:.0f} minutes: {self.reason}"
 
 
 def _result_of(due: list[Finding]) -> str:

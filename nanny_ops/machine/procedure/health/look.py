@@ -11,6 +11,8 @@ from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.health import container, listeners, shell, unit
+from nanny_ops.machine.procedure.health.activity import repeats
+from nanny_ops.machine.procedure.health.activity.repeats import Repeat
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site
@@ -255,6 +257,26 @@ class Look:
         rows = self._rows("traffic", 3)
         return {name: Traffic(unit.number(waiting), unit.number(clients)) for name, waiting, clients in rows}
 
+    @cached_property
+    def repeats(self) -> list[Repeat]:
+        """Return the kinds of lines that repeat in the logs."""
+        return repeats.parse(self.rows)
+
+    @cached_property
+    def habits(self) -> list[Repeat]:
+        """Return those of :attr:`repeats` that show work in progress."""
+        return repeats.habits(self.repeats, self.time)
+
+    @property
+    def logged_intake(self) -> list[tuple[str, str]]:
+        """Return the logs that show data from outside in the last 15 minutes, each with ``mail`` or ``web``."""
+        return [(source, kind) for source, kind in self._rows("intake", 2)]
+
+    @property
+    def statements(self) -> set[str]:
+        """Return the processes of PostgreSQL that are changing data or tables."""
+        return {pid for (pid,) in self._rows("statement", 1)}
+
     @property
     def stopped(self) -> dict[str, set[int]]:
         """Return the processes that a signal has stopped, by their service."""
@@ -358,13 +380,13 @@ def queries(
     containers = shell.query("containers", *(["--prove"] if prove else []), seconds=140, max_output=50_000)
     sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
     stopped = ["--also", *(name for name in names if name.endswith(".service"))] if test_stopped else []
-    since = [str(before.time)] if before and before.time else []
+    since = [str(before.time), *(str(habit.checksum) for habit in before.habits)] if before and before.time else []
     return [
         probe_checks.profile_query(),
         shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
         next_start_query(*(["--no-tests"] if read_only else stopped)),
         shell.query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
-        shell.query("signs", *since, seconds=100, max_output=28_000),
+        shell.query("signs", *since, seconds=100, max_output=36_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
         shell.query("listeners", seconds=90, max_output=14_000),

@@ -1,10 +1,11 @@
 """Compare the services and other units of a target with those before the patch."""
 
+import signal
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
-from nanny_ops.diagnosis.profile import Item
+from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss, note, starting
 from nanny_ops.machine.procedure.health.look import Look, NativeModule
@@ -23,6 +24,8 @@ START = 10
 ERRORS = 3
 #: Seconds since its last error for which a service that logs them slowly still counts as doing so, at most.
 SLOWEST = 60
+#: Units whose start runs no job.
+_NO_JOBS = (".mount", ".socket", ".path")
 
 
 @dataclass(frozen=True)
@@ -85,9 +88,10 @@ class Services:
                 continue
             is_listed = self.before.served.find(item.kind, name) is not None
             if unit.active == "failed" and not is_listed and old.sub != "running" and old.is_enabled:
-                yield loss(item, "failed", "has failed", "weak", ONCE_MORE)
+                weight: Weight = "weak" if "wait-online" in name else "lost"  # that one only delays a boot
+                yield loss(item, "failed", "has failed", weight, ONCE_MORE, startable=name.endswith(_NO_JOBS))
             elif name.endswith(".mount") and old.at_boot and not (unit.is_up or unit.is_on_its_way):
-                yield loss(item, "gone", "is no longer mounted", "weak", RETRYING)
+                yield loss(item, "gone", "is no longer mounted", "lost", RETRYING, startable=True)
             elif unit.is_up and (finding := self._next_start(item, old, unit)):
                 yield finding
         yield from self._failed_checks()
@@ -109,8 +113,10 @@ class Services:
         for name, problem in problems.items():
             is_awake = self.now.served.find("service", name) is not None
             how = "runs, but would not start again" if is_awake else "would not start when it is called"
+            if is_awake and (unit := self.now.find(name)) and self.course.is_new(unit, self.now):
+                how = "was restarted, and may not work or start again"
             predicate = f"{how}: {problem.rstrip('.')}"
-            yield replace(loss(Item("service", name, ""), "cannot_start", predicate, "weak", ONCE_MORE), line=problem)
+            yield replace(loss(Item("service", name, ""), "cannot_start", predicate, "lost", ONCE_MORE), line=problem)
 
     def complaints(self) -> Iterator[Finding]:
         """Yield the services that write errors to the journal now, and did not in the hour before the patch.
@@ -138,13 +144,43 @@ class Services:
         old, unit = self.before.units.get(item.name), self.now.units.get(item.name)
         if item.state != "failed" or (old is not None and (old.is_up or self.booted)):
             return None  # a boot starts what its admin had stopped, and what has failed at each boot
+        if old is not None and unit is not None and self._is_frequent_job(old):
+            # Its first failure may only have met the update, so a later run has to fail too.
+            has_failed_again = unit.started > (self.course.first or self.now).time
+            return loss(item, "failed", "has failed", "lost" if has_failed_again else "weak", RETRYING)
         is_retrying = unit is not None and unit.is_on_its_way
         return loss(item, "failed", "has failed", "weak", RETRYING if is_retrying else ONCE_MORE)
+
+    def _is_frequent_job(self, old: Unit) -> bool:
+        """Return whether a unit that has run since the patch had also run well just before it."""
+        return old.result == "success" and bool(old.ended) and self.before.time - old.ended < RETRYING
+
+    def of_timer(self, change: Change) -> Finding:
+        """Return the finding about a timer that has stopped."""
+        old, unit = self.before.units.get(change.item.name), self.now.find(change.item.name)
+        if old is None or not old.is_enabled or self._may_be_replaced():
+            return Finding(change, "weak", ONCE_MORE)
+        return Finding(change, "lost", ONCE_MORE, startable=unit is not None and unit.is_enabled)
+
+    def _may_be_replaced(self) -> bool:
+        """Return whether the update has enabled a new unit, which may do the work of one that is gone."""
+        units = self.now.units.values()
+        return any(unit.is_enabled and unit.is_up and self.before.find(unit.name) is None for unit in units)
+
+    def _was_cut_off(self, old: Unit, unit: Unit) -> bool:
+        """Return whether an enabled service that has ended without a failure is no finished job."""
+        if not old.is_enabled or old.is_at_work or self._may_be_replaced():
+            return False
+        if unit.exit_status == signal.SIGTERM or not unit.is_enabled:
+            return True
+        return self.before.time - old.started > RECENT or (self.course.is_new(unit, self.now) and not self.booted)
 
     def running(self, item: Item, unit: Unit) -> Finding | None:
         """Return the finding about a service that runs or is starting, such as a crash loop; None if it is well."""
         if finding := self._crashing(item, unit):
             return finding
+        if unit.active == "deactivating" and unit.name in self.course.remedied:
+            return loss(item, "stopped", "hangs in its restart", "lost", RETRYING)
         if unit.is_on_its_way and item.state == "running":
             return starting(item, "is waiting for its restart" if "restart" in unit.sub else "is still starting")
         if self.booted and unit.name in self.course.started:
@@ -178,8 +214,8 @@ class Services:
         listened = any(other.unit == item.name for other in self.before.served.items if other.kind != "service")
         is_service = listened or old.restarts_itself or old.at_boot
         if unit is None or unit.load == "not-found":
-            weight: Weight = "firm" if listened else "weak"
-            return loss(item, "gone", "no longer runs", weight, ONCE_MORE)
+            weight: Weight = "lost" if old.is_enabled and not self._may_be_replaced() else "weak"
+            return loss(item, "gone", "no longer runs", "firm" if listened else weight, ONCE_MORE)
         if unit.on_demand and unit.active != "failed":
             return note(item, "replaced", "is now started by its socket")
         if not is_service and unit.active != "failed":
@@ -191,6 +227,8 @@ class Services:
         # A boot does not start a service that is not enabled, and a rollback would not either.
         is_left_by_boot = self.booted and not old.at_boot
         weight = "firm" if is_daemon and not is_left_by_boot and not self.was_unsteady(old) else "weak"
+        if not is_daemon and self._was_cut_off(old, unit):
+            is_daemon, weight = True, "lost"
         has_crashed = how == "failed" and self.course.is_new(unit, self.now) and unit.ended - unit.started > START
         is_wanted = unit.at_boot or not old.at_boot
         may_start = is_daemon and is_wanted and not has_crashed and unit.load == "loaded"
@@ -201,9 +239,9 @@ class Services:
         if unit.load != "loaded" and old.load == "loaded" and self.before.served.find(item.kind, item.name):
             if profile.successor(item, self.before.served.items, self.now.served, self.new):
                 return None
-            return loss(item, "cannot_start", f"runs, but its unit is {unit.load} now", "weak", ONCE_MORE)
+            return loss(item, "cannot_start", f"runs, but its unit is {unit.load} now", "lost", ONCE_MORE)
         if old.is_enabled and unit.file_state == "disabled" and not (unit.at_boot or unit.on_demand):
-            return loss(item, "disabled", "is no longer enabled, so the next boot does not start it", "weak", ONCE_MORE)
+            return loss(item, "disabled", "is no longer enabled, so the next boot does not start it", "lost", ONCE_MORE)
         return None
 
 

@@ -14,7 +14,7 @@ _PARTS = {
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),
     "plugins": ("own_program",),
-    "signs": ("log_files", "telling"),
+    "signs": ("log_files", "telling", "activity/repeats"),
 }
 
 

@@ -73,7 +73,7 @@ def _of_port(course: Course, now: Look, port: Item) -> Finding | None:
     if old is None or present is None:
         return None
     if present.waiting and not old.waiting:
-        return loss(port, "unaccepted", "is open, but nobody accepts its connections", "weak", RETRYING)
+        return loss(port, "unaccepted", "is open, but nobody accepts its connections", "lost", RETRYING)
     unit = now.find(port.unit)
     if not old.clients or port.name in course.visited or unit is None or not course.is_new(unit, now):
         return None

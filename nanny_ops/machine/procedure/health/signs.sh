@@ -1,7 +1,8 @@
 # shellcheck shell=sh disable=SC2013
 # Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
 # and where the last errors stand in each log file that was written within a day. With the time of a patch as its
-# argument, also the telling errors since then. Follows log_files.sh and telling.sh.
+# argument, also the telling errors since then; further arguments go to "repeats".
+# Follows log_files.sh, telling.sh and activity/repeats.sh.
 export LC_ALL=C
 cd /proc || exit
 # A connection that nobody has accepted yet has no inode.
@@ -30,4 +31,10 @@ if [ -n "${1:-}" ]; then
     [ ! -d /run/systemd/system ] || telling_in_journal "$1"
     telling_in_files "$1"
 fi
+[ $# = 0 ] || shift
+repeats "$@"
+# PostgreSQL shows the statement of each connection in the title of its process.
+for file in $(grep -s -l -x postgres [0-9]*/comm | head -n 300); do echo "${file%/*}/cmdline"; done |
+    xargs -r grep -s -a -l -E '^postgres: .* (ALTER|CREATE|REINDEX|CLUSTER|VACUUM|REFRESH|UPDATE|INSERT|DELETE|DO|CALL)' |
+    sed 's|/.*||; s/^/statement	/; 20q'
 printf 'telling\nsigns\nend\n'

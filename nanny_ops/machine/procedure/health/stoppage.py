@@ -33,7 +33,10 @@ _OF_MACHINE = re.compile(r"(?i)no space left|quota exceeded|read-only file|out o
 
 
 def record(context: JobContext, stdout: bytes) -> None:
-    """Put the packages that failed in a script's output before the other evidence and suspects; it can be repeated."""
+    """Put the packages that failed in a script's output before the other evidence and suspects; it can be repeated.
+
+    Only an updated owner of the file that the error names stays before them.
+    """
     notes = note.read(stdout)
     failed = notes.failed
     facts = context.journal.facts
@@ -47,7 +50,12 @@ def record(context: JobContext, stdout: bytes) -> None:
         for one in failed
         if not _OF_MACHINE.search(one.line)
     ]
-    suspects += [one for one in facts.suspects if one.name not in {package.name for package in failed}]
+    tied = [one for one in facts.suspects if one.name not in {package.name for package in failed}]
+    # A package also fails if its service cannot read the file of another one. One with the same version is of the
+    # same source, and says nothing new.
+    own_versions = {one.version for one in suspects}
+    owners = [one for one in tied if one.why == "named" and one.version not in own_versions]
+    suspects = [*owners, *suspects, *(one for one in tied if one not in owners)]
     others = [one for one in facts.evidence if one.kind != INSTALLATION]
     context.remember(evidence=_in_order(failed, others)[:MAX_EVIDENCE], suspects=suspects)
 

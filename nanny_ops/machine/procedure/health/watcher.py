@@ -20,6 +20,7 @@ from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network import outage
+from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.probe_checks import Health
@@ -92,6 +93,7 @@ class Watcher:
             judgement.see(seen, context.pace.tick(), may_start=may_start)
             if may_start and not judgement.result:
                 self._start(judgement)
+                self._remedy(judgement)
         self._mark_step(judgement)
         if judgement.result:
             self._conclude(judgement)
@@ -153,6 +155,7 @@ class Watcher:
             reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
             is_rolled_back=is_rolled_back,
             is_clone=context.is_clone,
+            undoes_losses=context.plan.undo_losses and context.job.vmid is not None,  # a node has no way back
             allows_start=carrying.allows_start if baseline.is_carried else any_service,
         )
 
@@ -202,6 +205,18 @@ class Watcher:
             query = shell.query("start", "--running", *names, seconds=90, max_output=1)
             target_query.run_queries(self._context.target, [query])
             self._context.notes.append(f"Restarted once more, since a port has moved: {profile.listed(names, ', ')}.")
+
+    def _remedy(self, judgement: Judgement) -> None:
+        """Restart the services that have lost a function, as far as a patch may restart them."""
+        if not judgement.to_remedy or self._baseline is None:
+            return
+        context = self._context
+        query = restart.query(judgement.to_remedy, self._baseline.spared)
+        (answer,) = target_query.run_queries(context.target, [query])
+        names = [name for name in judgement.to_remedy if name in answer.output.splitlines()]
+        judgement.note_restarts(names, context.pace.tick())
+        if names:
+            context.notes.append(f"Restarted, since a function was lost: {profile.listed(names, ', ')}.")
 
     def _mark_step(self, judgement: Judgement) -> None:
         """Begin the step ``watch`` once all services are back, which lets the next guest begin, and end it."""

@@ -163,7 +163,7 @@ def test_the_line_of_a_log_is_quoted_and_what_broke_is_not_repeated() -> None:
     assert judge(Facts(patch=order(service_changes=[LOST, latent], evidence=[said]))).lines()[1:] == [
         "shop.service has failed; db.service is disabled.",
         'shop.service said: "cart has been removed"',
-        "It works now, but would lose a service at its next start.",
+        "It would lose a service at its next start.",
     ]
 
 

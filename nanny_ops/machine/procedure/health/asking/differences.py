@@ -1,5 +1,6 @@
 """The findings about what servers and the admin's own checks answer now."""
 
+import re
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.profile import Item
@@ -9,6 +10,7 @@ from nanny_ops.machine.procedure.health.look import Look
 #: The exit codes of monitoring plugins; any other says that a check could not run.
 OK, WARNING, CRITICAL = range(3)
 _STATES = {WARNING: "a warning", CRITICAL: "critical"}
+_FAILOVER = re.compile(r"patroni|repmgr|pgautofailover|-sentinel|pacemaker|maxscale|orchestrator")
 
 
 def of_answers(before: Look, now: Look) -> Iterator[Finding]:
@@ -21,7 +23,16 @@ def of_answers(before: Look, now: Look) -> Iterator[Finding]:
         if not present[name].steps:
             yield unknown(item, "can no longer be asked", WRONG)
         elif worse := present[name].worsening(old, now.time):
-            yield loss(item, "changed", worse.predicate, "firm" if worse.is_firm else "weak", WRONG)
+            weight: Weight = "firm" if worse.is_firm else "lost"
+            if not worse.is_firm and _may_fail_over(old.protocol, before):
+                weight = "weak"
+            yield loss(item, "changed", worse.predicate, weight, WRONG)
+
+
+def _may_fail_over(protocol: str, before: Look) -> bool:
+    """Return whether a database may have become a replica at its restart, which no rollback would change."""
+    services = (item.name for item in before.served.items if item.kind == "service" and item.works)
+    return protocol in ("PostgreSQL", "MySQL", "Redis") and any(map(_FAILOVER.search, services))
 
 
 def of_publishers(before: Look, now: Look) -> Iterator[Finding]:
@@ -30,7 +41,7 @@ def of_publishers(before: Look, now: Look) -> Iterator[Finding]:
         if state == "blocked" and before.publishers.get(name) == "accepted":
             item = Item("service", name, "")
             yield loss(
-                item, "changed", "blocks all publishers, with an alarm on memory or disk space", "weak", RETRYING
+                item, "changed", "blocks all publishers, with an alarm on memory or disk space", "lost", RETRYING
             )
 
 

@@ -85,7 +85,7 @@ def test_a_setup_page_is_not_compared_with_the_look_of_an_earlier_release() -> N
     assert [one.weight for one in difference.find(Course(replace(before, setup_pages=[])), now, ())] == ["firm"]
 
 
-@pytest.mark.parametrize(("ports", "weights"), [((45_001,), []), ((), ["weak"])])
+@pytest.mark.parametrize(("ports", "weights"), [((45_001,), []), ((), ["lost"])])
 def test_a_high_port_may_be_drawn_anew_but_not_be_closed(ports, weights: list[str]) -> None:
     before = replace(guest(45_000), schemes={"tcp/45000": "http"}, pages={"http://127.0.0.1:45000/": "200,"})
     now = guest(*ports, rows=("listener\t22\t22\t00000000\t3\tsshd\tssh.service",))
@@ -140,7 +140,7 @@ def test_dnsmasq_without_its_hosts_is_asked_nothing_that_it_would_pass_on() -> N
     assert query.endswith("\7version\4bind\0\0\x10\0\3")
 
 
-@pytest.mark.parametrize(("was", "weights"), [("accepted", ["weak"]), ("blocked", [])])
+@pytest.mark.parametrize(("was", "weights"), [("accepted", ["lost"]), ("blocked", [])])
 def test_a_broker_that_has_come_to_block_its_publishers_is_degraded(was: str, weights: list[str]) -> None:
     before = guest(rows=(f"publishers\tapp.service\t{was}",))
     now = guest(rows=("publishers\tapp.service\tblocked",))

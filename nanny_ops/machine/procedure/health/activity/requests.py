@@ -1,0 +1,73 @@
+"""Find work that a log showed again and again before the patch, and that is refused now or has ceased.
+
+New errors alone prove no loss, and neither does silence: an update may change what is logged. A function is lost when
+both meet in one log, so that refusals have taken the place of the successes.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from nanny_ops.diagnosis.profile import Item
+from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.machine.procedure.health.activity.repeats import Repeat
+from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
+from nanny_ops.machine.procedure.health.log_file import is_log_of
+from nanny_ops.machine.procedure.health.look import Look
+
+
+def find(course: Course, now: Look) -> Iterator[Finding]:
+    """Yield the services whose repeated work is refused, and then those whose work has only ceased."""
+    ceased = []
+    for name, habit in _habits(course.before):
+        if now.time - _last_seen(habit, now) <= habit.longest_gap:
+            continue
+        successors = _successors(habit, course.before, now)
+        if any(one.tone == "good" for one in successors):  # it has other words now
+            continue
+        item = Item("service", name, "running", unit=name)
+        if refusal := next((one for one in successors if one.tone == "bad"), None):
+            # The other machine may be in its own patch.
+            patience = SILENT if decisive_line.blames_another(refusal.line) else max(RETRYING, habit.longest_gap)
+            predicate = f"logs refusals or errors in place of the work that it logged every {habit.period} s"
+            yield replace(loss(item, "refusing", predicate, "lost", patience), line=refusal.line)
+        elif habit.form == "line" and habit.tone == "good" and name in course.up_since and now.has_journal:
+            predicate = f"logged a success every {habit.period} s before the patch, and no longer does"
+            ceased.append(loss(item, "deserted", predicate, "weak", RETRYING))
+    yield from ceased
+
+
+def seconds_until_shown(course: Course) -> float:
+    """Return the seconds until each habit has either shown itself in this watch, or has ceased."""
+    first, now = course.first, course.last
+    if first is None or now is None:
+        return 0
+    gaps = [habit.longest_gap for _, habit in _habits(course.before) if _last_seen(habit, now) < first.time]
+    return first.time + max(gaps) + 1 - now.time if gaps else 0
+
+
+def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
+    """Yield the habits with their services. Those of an earlier process do not count, such as a clone has."""
+    services = [item.name for item in before.served.items if item.kind == "service" and item.works]
+    for habit in before.habits:
+        name = habit.source
+        if name.startswith("/"):
+            name = next((name for name in services if is_log_of(name, habit.source)), "")
+        unit = before.find(name)
+        if unit is not None and habit.last >= unit.started:
+            yield name, habit
+
+
+def _last_seen(habit: Repeat, now: Look) -> int:
+    return next((one.last for one in now.repeats if one.key == habit.key), habit.last)
+
+
+def _successors(habit: Repeat, before: Look, now: Look) -> list[Repeat]:
+    """Return the kinds that have begun to repeat in the log of a habit; for a request, only the same request."""
+    going = [one for one in now.repeats if one.source == habit.source and one.lines > 1 and one.goes_on(now.time)]
+    if habit.form == "request":  # so the errors of strangers do not count
+        going = [one for one in going if one.checksum == habit.checksum]
+    else:
+        going = [one for one in going if one.form == "line"]
+    usual = {one.key for one in before.repeats if one.goes_on(before.time)}
+    return [one for one in going if one.key not in usual]

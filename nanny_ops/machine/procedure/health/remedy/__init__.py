@@ -1,0 +1,1 @@
+"""The restart that a lost function gets before its guest is rolled back."""

@@ -1,0 +1,124 @@
+"""The watch with ``undo_losses``, in virtual time: what is restarted, what is waited for, and what goes back."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.judgement import AT_WORK, LIMIT, Judgement
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.probe import Probe
+from tests.unit.machine.procedure.health.test_judgement import CASES, look
+from tests.unit.machine.procedure.health.test_serving import OLD
+from tests.unit.machine.procedure.stage import Play
+
+GONE = "404,text/html"
+LOST = {
+    "shows an error with status 200",
+    "is disabled",
+    "never finishes starting",
+    "works without its port until the limit",
+}
+
+
+class Watched(NamedTuple):
+    result: str
+    seconds: float
+    restarted: list[str]
+
+
+def watch(guest: Callable[[float], Look], before: Look | None = None, *, restart_mends: bool = False) -> Watched:
+    judgement, at, restarted = Judgement(Course(before or look(**OLD)), 0, undoes_losses=True), 0.0, []
+    while True:
+        judgement.see(look(at, pid=99, since=90) if restarted and restart_mends else guest(at), at, may_start=True)
+        if judgement.result:
+            return Watched(judgement.result, at, restarted)
+        restarted += [*judgement.to_start(), *judgement.to_remedy]
+        judgement.course.started.update(judgement.to_start())
+        judgement.note_restarts(judgement.to_remedy, at)
+        at += judgement.pause
+
+
+def other_unit(name: str, kind: str = "simple", **more) -> str:
+    return look(**OLD | more).rows[1].replace("app.service", name).replace("simple", kind)
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_the_term_changes_the_result_only_for_a_lost_function(case: str) -> None:
+    guest, usual = CASES[case]
+    assert watch(guest).result == ("broken" if case in LOST else usual)
+
+
+@pytest.mark.parametrize(("mends", "result"), [(True, "healthy"), (False, "broken")])
+def test_a_lost_page_gets_one_restart_first(mends: bool, result: str) -> None:
+    watched = watch(lambda at: look(at, page=GONE), restart_mends=mends)
+    assert (watched.result, watched.restarted) == (result, ["app.service"])
+
+
+def test_a_service_whose_configuration_has_long_been_broken_is_not_restarted() -> None:
+    rows = ["check\tapp.service\tconfig_test\tunknown directive"]
+    watched = watch(lambda at: look(at, page=GONE, rows=rows, **OLD), look(rows=rows, **OLD))
+    assert (watched.result, watched.restarted) == ("broken", [])
+
+
+@pytest.mark.parametrize(("seconds", "result"), [(600, "healthy"), (9000, "broken")])
+def test_a_job_in_progress_is_waited_for_without_a_restart(seconds: int, result: str) -> None:
+    backup = other_unit("backup.service", "oneshot", state="activating start")
+    watched = watch(lambda at: look(at, page="503,", rows=[backup]) if at < seconds else look(at))
+    assert (watched.result, watched.restarted) == (result, [])
+
+
+@pytest.mark.parametrize(("age", "ending"), [(86_400, ("broken", ["app.service"])), (60, ("degraded", []))])
+def test_a_worker_that_has_stopped_is_started_unless_it_may_be_a_job_of_the_boot(age: int, ending: tuple) -> None:
+    def worker(at: float, state: str) -> Look:
+        seen = look(at, host="", pid=1, since=-age, state=state)
+        return replace(seen, rows=[row.replace("always", "no") for row in seen.rows])
+
+    watched = watch(
+        lambda at: replace(worker(at, "inactive dead"), profile_rows=["end a"]), worker(0, "active running")
+    )
+    assert (watched.result, watched.restarted) == ending
+
+
+def waiting(seconds: float, work: Callable[[float], str]) -> Callable[[float], Look]:
+    return lambda at: look(at, host="", rows=[work(at)]) if at < seconds else look(at)
+
+
+@pytest.mark.parametrize("work", [lambda at: other_unit("mariadb.service", cpu=at / 4), lambda _at: "statement\t77"])
+def test_a_migration_in_the_database_is_waited_for_but_not_forever(work: Callable[[float], str]) -> None:
+    assert watch(waiting(1500, work)).result == "healthy"
+    endless = watch(waiting(9000, work))
+    assert (endless.result, endless.restarted) == ("broken", [])
+    assert AT_WORK < endless.seconds < AT_WORK + 400
+
+
+def test_the_usual_load_of_a_database_excuses_nothing() -> None:
+    def load(at: float) -> str:
+        return other_unit("mariadb.service", cpu=(86_400 + at) / 4)
+
+    watched = watch(waiting(9000, load), look(rows=[load(0)], **OLD))
+    assert watched.result == "broken"
+    assert watched.seconds < LIMIT / 2
+
+
+@pytest.mark.parametrize(
+    ("undo_losses", "stays", "end"),
+    [(True, True, StepEnd.LOSS_STAYS), (True, False, StepEnd.ROLLED_BACK), (False, True, StepEnd.ROLLBACK_FAILED)],
+)
+def test_a_loss_that_outlasts_the_rollback_clears_the_updates(
+    tmp_path: Path, undo_losses: bool, stays: bool, end: StepEnd
+) -> None:
+    play = Play(tmp_path, Plan(protect="require-snapshot", probes=[Probe(kind="services")], undo_losses=undo_losses))
+
+    def serve() -> None:
+        is_lost = play.scripts_run if stays else play.node.disk["app"] == "2"
+        play.target.serving = "end a\n" if is_lost else "service app.service running app app.service\nend a\n"
+
+    play.target.before = serve
+    assert play.workflow().run().end is end
+    assert play.node.disk["app"] == "1"

@@ -1,0 +1,104 @@
+"""Logs go through the real ``repeats.sh``, and its rows through a watch in virtual time."""
+
+import subprocess
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from os import utime
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.activity import intake
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.patch_scripts.assembled import compact
+from tests.support.processes import TIME_LIMIT
+from tests.support.shells import SHELLS, path_for
+from tests.unit.machine.procedure.health.test_judgement import PATCH, look
+from tests.unit.machine.procedure.health.test_lost_function import watch
+from tests.unit.machine.procedure.health.test_serving import OLD
+
+pytestmark = pytest.mark.process
+STORED, REJECTED = "[INFO] reading 17 stored", "[WARNING] request rejected"
+
+
+def request(words: str, status: int, agent: str = "meter", address: str = "192.0.2.7") -> str:
+    return f'{address} - - [TIME +0900] "{words} HTTP/1.1" {status} 12 "-" "{agent}"'
+
+
+class Log:
+    """The log of app.service, with some lines every ten seconds; requests go to a file in another time zone."""
+
+    def __init__(self, folder: Path, old: str, new: str, its_shell: Sequence[str] = SHELLS[0], until: int = 9000):
+        self.file, self.old, self.new, self.shell, self.until = folder / "app.log", old, new, list(its_shell), until
+        self.before = look(rows=self._rows(0, []), **OLD)
+
+    def at(self, at: float) -> Look:
+        return look(at, rows=self._rows(int(at), [str(habit.checksum) for habit in self.before.habits]))
+
+    def _rows(self, at: int, habits: list[str]) -> list[str]:
+        is_file, lines, seconds = "TIME" in self.old, [], range(-95, at + 1, 10)
+        for second in seconds:
+            time = datetime.fromtimestamp(PATCH + second + 9 * 3600 * is_file, UTC)
+            head = "" if is_file else f"{time:%a %F %T} UTC app.service[7]: "
+            text = (self.new if 0 < second < self.until else self.old).replace("TIME", f"{time:%d/%b/%Y:%T}")
+            lines += [f"{head}{line}\n" for line in text.splitlines()]
+        self.file.write_text("".join(lines))
+        utime(self.file, (0, PATCH + seconds[-1]))
+        journal, files = (":", 'echo "$0"') if is_file else ('cat "$0"', ":")
+        script = compact((Path(shell.__file__).parent / "activity/repeats.sh").read_text())
+        script += f"\nrecent_journal() {{ {journal}; }}; recent_files() {{ {files}; }}; date() {{ echo {PATCH + at}; }}"
+        argv = [*self.shell, "-c", f'{script}; repeats "$@"', str(self.file), *habits]
+        done = subprocess.run(
+            argv, env={"PATH": path_for(self.shell)}, capture_output=True, timeout=TIME_LIMIT, check=True
+        )
+        return done.stdout.decode().splitlines()
+
+
+@pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+@pytest.mark.parametrize("lines", [(STORED, REJECTED), (request("POST /v/1", 204), request("POST /v/2", 401))])
+def test_refusals_in_place_of_successes_are_a_lost_function(tmp_path: Path, its_shell: list[str], lines: tuple) -> None:
+    log = Log(tmp_path, *lines, its_shell)
+    assert watch(log.at, log.before).result == "broken"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "result"),
+    [
+        ("Messwert 17 abgelegt", "[WARN] Anfrage abgelehnt", "broken"),
+        (STORED, "", "degraded"),
+        (STORED, "[INFO] dropping it", "degraded"),
+        (STORED, f"{STORED}\n{REJECTED}", "healthy"),
+        (STORED, "[WARNING] old format\nsaved one value", "healthy"),
+        (STORED, "sync done, 0 failed, errors=0", "healthy"),
+        (f"polling\n{REJECTED}", REJECTED, "healthy"),
+        (request("GET /feed", 200), request("GET /wp-login.php", 404), "healthy"),
+        (request("GET /", 200), request("GET /", 401), "healthy"),
+        (request("GET /home", 200, "nanny-ops-health-check"), request("GET /home", 404), "healthy"),
+    ],
+)
+def test_a_log_that_changes_is_judged_by_both_its_old_and_new_lines(
+    tmp_path: Path, old: str, new: str, result: str
+) -> None:
+    log = Log(tmp_path, old, new)
+    assert watch(log.at, log.before).result == result
+
+
+def test_refusals_that_end_are_no_loss(tmp_path: Path) -> None:
+    log = Log(tmp_path, STORED, REJECTED, until=80)
+    assert watch(log.at, log.before).result == "healthy"
+
+
+@pytest.mark.parametrize(
+    ("line", "kinds"),
+    [
+        (request("PUT /photo", 201), ["web"]),
+        (request("PUT /photo", 403), []),
+        (request("GET /photo", 200), []),
+        (request("POST /cron", 200, address="127.0.0.1"), []),
+        ("4F2A81C0: client=mx.example.test[192.0.2.7]", ["mail"]),
+        ("4F2A81C0: client=localhost[127.0.0.1]", []),
+    ],
+)
+def test_only_data_that_was_accepted_from_outside_is_intake(tmp_path: Path, line: str, kinds: list[str]) -> None:
+    assert [one.kind for one in intake.of(Log(tmp_path, line, line).before)] == kinds
