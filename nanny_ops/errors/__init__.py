@@ -33,7 +33,7 @@
         │   ├── NoQuorum · GuestLocked · GuestStopped · GuestRunning · SnapshotImpossible · BackupFreezes
         │   ├── TaskFailed: GuestLeftStopped · TaskUnfinished · TaskLost · SnapshotNeeded
         │   ├── BackupLimit · SnapshotInTheWay · SnapshotHeld · GuestLeftLocked · RollbackUnsafe · RollbackInterrupted
-        │   └── GuestAgentError: GuestAgentOff · GuestAgentSilent · GuestAgentForbids
+        │   └── GuestAgentError: GuestAgentOff · GuestAgentSilent (GuestAgentFrozen) · GuestAgentForbids
         │       └── GuestProgramMissing · GuestProgramLost · GuestProgramUnfinished · GuestFileDamaged
         ├── CommandRefused
         └── SpoolError: DiskFull
@@ -126,6 +126,7 @@ from nanny_ops.errors.proxmox import (
     BackupLimit,
     GuestAgentError,
     GuestAgentForbids,
+    GuestAgentFrozen,
     GuestAgentOff,
     GuestAgentSilent,
     GuestFileDamaged,
@@ -187,6 +188,7 @@ __all__ = [
     "ForeignHost",
     "GuestAgentError",
     "GuestAgentForbids",
+    "GuestAgentFrozen",
     "GuestAgentOff",
     "GuestAgentSilent",
     "GuestFileDamaged",

@@ -153,6 +153,12 @@ class GuestAgentSilent(GuestAgentError):
     code = "guest_agent_silent"
 
 
+class GuestAgentFrozen(GuestAgentSilent):
+    """The VM's file systems stay frozen, as for a snapshot, so its guest agent runs nothing."""
+
+    code = "guest_agent_frozen"
+
+
 class GuestAgentForbids(GuestAgentError):
     """The configuration of the QEMU guest agent in the VM forbids this command."""
 

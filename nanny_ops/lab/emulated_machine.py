@@ -107,14 +107,21 @@ class EmulatedMachine:
         argv = [
             *("timeout", str(MAX_RUNTIME)),  # its creator may be killed
             *("qemu-system-x86_64", "-accel", "tcg", "-machine", "q35", "-cpu", "qemu64", "-m", str(MEMORY)),
-            *("-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", f"file:{self.console}"),
-            *("-kernel", str(self.boot / "kernel"), "-initrd", str(self.boot / "initramfs")),
-            *("-append", _KERNEL_OPTIONS, "-device", "virtio-serial"),
+            *("-nodefaults", "-no-user-config", "-display", "none", "-serial", f"file:{self.console}"),
+            *self.options(),
+            *("-device", "virtio-serial"),
             *("-drive", f"file={self.disk},format=raw,if=virtio"),
             *("-chardev", f"socket,path={self.socket},server=on,wait=off,id=agent"),
             *("-device", "virtserialport,chardev=agent,name=org.qemu.guest_agent.0"),
         ]
         self._child = Child("qemu", argv, os.environ, self.directory / "qemu.log")
+
+    def options(self) -> list[str]:
+        """Return the options with which QEMU boots it."""
+        return [
+            *("-kernel", str(self.boot / "kernel"), "-initrd", str(self.boot / "initramfs")),
+            *("-append", _KERNEL_OPTIONS, "-no-reboot"),
+        ]
 
     def stop(self) -> None:
         """Power it off."""

@@ -23,14 +23,13 @@ from nanny_ops.lab.images.image import cache_dir, must
 from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
 from nanny_ops.lab.pve.state.guest import Guest
-from nanny_ops.lab.pve.state.guest_agent import Programs
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobPhase, JobResult, ProxmoxAccess, ScriptJob
 from nanny_ops.machine.jobs import job
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.probe import Probe
-from tests.support.machines.qemu_ga import AgentRefused, RealInside
+from tests.support.machines.qemu_ga import AgentRefused, RealInside, RealPrograms
 from tests.support.processes import TIME_LIMIT
 
 pytestmark = pytest.mark.machine
@@ -119,7 +118,7 @@ def lab(machine: EmulatedMachine, tmp_path_factory: pytest.TempPathFactory) -> I
     """A lab whose machine 201 is this one, stopped, on a storage that makes snapshots."""
     with Lab(LabPlan(1, 12, 0), tmp_path_factory.mktemp("lab"), cache=tmp_path_factory.mktemp("cache")) as made:
         inside = RealInside({VMID: machine.socket}, made.inside)
-        made.api.programs = Programs(inside, made.inside.spawn)
+        made.api.programs = RealPrograms(inside, made.inside.spawn)
         made.cluster.power.stop(made.cluster.guests[VMID])
         made.cluster.power = Wired(made.home, made.prefix, made.power.figures, machine, inside)
         yield made

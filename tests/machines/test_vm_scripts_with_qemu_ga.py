@@ -16,7 +16,6 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.lab import ADMIN_TOKEN, Lab
-from nanny_ops.lab.pve.state.guest_agent import Programs
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.inspection import run_step
 from nanny_ops.machine.interface.verbs import JobPhase, ProxmoxAccess, RestartJob, ScriptJob
@@ -32,7 +31,7 @@ from nanny_ops.machine.targets.vm_exec import VmExec
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.machines.conftest import need_machines
-from tests.support.machines.qemu_ga import RealInside
+from tests.support.machines.qemu_ga import RealInside, RealPrograms
 from tests.support.steps import VM, step
 from tests.support.waiting import until
 
@@ -64,7 +63,7 @@ def lab(machine: SystemdMachine, tmp_path_factory: pytest.TempPathFactory) -> It
     """A lab whose machine 201 is the Debian."""
     with Lab(LabPlan(1, 12, 0), tmp_path_factory.mktemp("lab"), cache=tmp_path_factory.mktemp("cache")) as made:
         inside = RealInside({VMID: machine.rootfs / SOCKET.lstrip("/")}, made.inside)
-        made.api.programs = Programs(inside, made.inside.spawn)
+        made.api.programs = RealPrograms(inside, made.inside.spawn)
         yield made
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from nanny_ops.diagnosis.catalogue import Pipeline, paths
 from nanny_ops.diagnosis.catalogue.pipeline import Stage
+from nanny_ops.machine.system.printf import escaped
 from nanny_ops.protocol.diagnosis import CommandResult
 from nanny_ops.protocol.text.redaction import masked
 
@@ -138,7 +139,7 @@ def _encode(pipeline: Pipeline) -> str:
 
 def _words(stage: Stage) -> list[str]:
     words = [
-        f"{_KINDS.get((word.type, word.glob), 'names' if word.glob else '')}:{_ascii(word.text)}"
+        f"{_KINDS.get((word.type, word.glob), 'names' if word.glob else '')}:{escaped(word.text)}"
         for word in stage.call()
     ]
     types = {word.type for word in stage.words}
@@ -147,8 +148,3 @@ def _words(stage: Stage) -> list[str]:
     if stage.entry.program == "df" and "OPENED" not in types:
         words.append("mounts:")
     return [*words, f"redirect:{stage.redirect}"] if stage.redirect else words
-
-
-def _ascii(text: str) -> str:
-    """Escape a word for ``printf %b``; Proxmox VE passes only ASCII to a guest agent intact."""
-    return "".join(f"\\0{byte:03o}" if byte > 126 or byte == ord("\\") else chr(byte) for byte in text.encode())

@@ -3,15 +3,20 @@
 The agent returns a program's result only once. It has no time limits: a program continues after this module gives up.
 A restart of the agent, as by an upgrade of its package, loses all results; a program that must survive that has to
 write its result to a file.
+
+Each snapshot, backup or replication freezes the VM's file systems for a moment. The agent then refuses programs and
+files in the same words as when its settings forbid them, so every call here waits for the thaw.
 """
 
 import base64
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from nanny_ops.errors import (
+    GuestAgentForbids,
+    GuestAgentFrozen,
     GuestAgentSilent,
     GuestFileDamaged,
     GuestProgramMissing,
@@ -22,6 +27,7 @@ from nanny_ops.errors import (
 )
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
+from nanny_ops.machine.system.printf import escaped
 from nanny_ops.protocol.pve.guest import agent_lacks
 
 #: Maximum number of characters of a file's content, and of a program's input, in a call.
@@ -34,6 +40,17 @@ FIRST_PAUSE, MAX_PAUSE = 0.1, 2.0
 PING, COMMAND_TIMEOUT = 2.0, 60.0
 #: Status with which Proxmox VE reports that the worker process of the call died.
 _WORKER_DIED = 596
+#: Seconds for which a freeze is waited for; a snapshot of a large qcow2 file takes minutes.
+THAW = 600.0
+#: Runs its arguments after it has undone their escapes; the full stop protects line ends at the end of a word.
+_UNESCAPE = r"""
+for word; do
+    case $word in *\\*) word=$(printf '%b.' "$word") && word=${word%.} ;; esac
+    shift
+    set -- "$@" "$word"
+done
+exec "$@"
+"""
 _APPEND = 'cat "$1" >> "$2" && rm -f "$1"'
 
 
@@ -83,10 +100,11 @@ def run(api: Api, guest: Guest, argv: Sequence[str], *, seconds: float, stdin: s
         raise ValidationFailed("argv must be a list with the program and its arguments.", field="argv")
     if not stdin.isascii() or len(stdin) > MAX_INPUT:
         raise ValidationFailed(f"stdin must be ASCII with at most {MAX_INPUT} characters.", field="stdin")
-    pid = _begin(api, guest, argv, stdin)
+    pid, _ = _when_thawed(api, guest, lambda: _begin(api, guest, _in_ascii(argv), stdin), pace)
     until, pause = pace.tick() + seconds, FIRST_PAUSE
     while True:
-        status = _get_status(api, guest, pid)
+        status, frozen_seconds = _when_thawed(api, guest, lambda: _get_status(api, guest, pid), pace)
+        until += frozen_seconds
         if status.get("exited"):
             return _ended(status)
         if pace.tick() >= until:
@@ -103,9 +121,9 @@ def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = P
     """
     _absolute(path)
     chunks = [data[start : start + WRITTEN] for start in range(0, len(data), WRITTEN)] or [b""]
-    _write(api, guest, path, chunks[0])
+    _write(api, guest, path, chunks[0], pace)
     for chunk in chunks[1:]:
-        _write(api, guest, f"{path}.part", chunk)
+        _write(api, guest, f"{path}.part", chunk, pace)
         result = run(api, guest, ["sh", "-c", _APPEND, "sh", f"{path}.part", path], seconds=COMMAND_TIMEOUT, pace=pace)
         if result.exit_code != 0:
             stderr = result.stderr.decode("utf-8", "replace").strip()[:300]
@@ -113,6 +131,46 @@ def write_file(api: Api, guest: Guest, path: str, data: bytes, *, pace: Pace = P
     result = run(api, guest, ["sha256sum", path], seconds=COMMAND_TIMEOUT, pace=pace)
     if result.stdout.split()[:1] != [hashlib.sha256(data).hexdigest().encode()]:
         raise GuestFileDamaged(f"{path} in {guest} differs from the data that was written.", path=path)
+
+
+def _when_thawed(api: Api, guest: Guest, call: Callable[[], Any], pace: Pace) -> tuple[Any, float]:
+    """Return the result of a call, and the seconds for which a freeze has delayed it.
+
+    Raises GuestAgentFrozen, and GuestAgentForbids only if it is the agent's settings that refuse the call.
+    """
+    began, was_thawed = pace.tick(), False
+    while True:
+        waited = pace.tick() - began
+        try:
+            return call(), waited
+        except GuestAgentForbids as error:
+            is_thawed = not _may_be_frozen(api, guest)
+            if is_thawed and was_thawed:  # the first time, the freeze may have ended since the call
+                raise
+            if waited >= THAW:
+                command = f"qm guest cmd {guest.vmid} fsfreeze-thaw"
+                raise GuestAgentFrozen(
+                    f"The file systems of the {guest} are still frozen after {THAW:.0f} s. "
+                    f"If no snapshot or backup is running, thaw them with '{command}'."
+                ) from error
+            was_thawed = is_thawed
+        pace.sleep(FIRST_PAUSE if is_thawed else PING)
+
+
+def _may_be_frozen(api: Api, guest: Guest) -> bool:
+    try:
+        return bool(api.post(f"{guest.path}/agent/fsfreeze-status")["result"] == "frozen")
+    except GuestAgentForbids:  # no freeze forbids this question
+        return False
+    except (GuestAgentSilent, ProxmoxUnreachable):  # QEMU pauses the VM while it makes the snapshot
+        return True
+
+
+def _in_ascii(argv: Sequence[str]) -> Sequence[str]:
+    """Return a call with the same effect in ASCII; Proxmox VE garbles other words, which can hang the guest agent."""
+    if all(word.isascii() for word in argv):
+        return argv
+    return ["sh", "-c", _UNESCAPE, "sh", *map(escaped, argv)]
 
 
 def _begin(api: Api, guest: Guest, argv: Sequence[str], stdin: str) -> int:
@@ -155,9 +213,10 @@ def _bytes(text: str) -> bytes:
         return text.encode("utf-8", "replace")
 
 
-def _write(api: Api, guest: Guest, path: str, chunk: bytes) -> None:
+def _write(api: Api, guest: Guest, path: str, chunk: bytes, pace: Pace) -> None:
     content = base64.b64encode(chunk).decode()
-    api.post(f"{guest.path}/agent/file-write", file=path, content=content, encode=0)
+    address = f"{guest.path}/agent/file-write"
+    _when_thawed(api, guest, lambda: api.post(address, file=path, content=content, encode=0), pace)
 
 
 def _absolute(path: str) -> None:

@@ -54,7 +54,7 @@ ERRORS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
         "the QEMU guest agent is disabled in the VM's options; enable it and restart the VM.",
     ),
     (
-        r"QEMU guest agent is not running|qmp command 'guest-[\w-]+' failed - (?:got timeout|unable to connect)",
+        r"QEMU guest agent is not running|q(?:mp|ga) command 'guest-[\w-]+' failed - (?:got timeout|unable to connect)",
         GuestAgentSilent,
         "the QEMU guest agent does not respond; install qemu-guest-agent in the VM, or wait until it has started.",
     ),
@@ -68,7 +68,11 @@ ERRORS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
         GuestProgramMissing,
         "the program cannot be started in the VM; check that it is installed.",
     ),
-    (r"Agent error: Invalid parameter 'pid'", GuestProgramLost, "the guest agent does not know that program any more."),
+    (
+        r"Agent error: (?:Invalid parameter 'pid'|PID \S+ does not exist)",
+        GuestProgramLost,
+        "the guest agent does not know that program any more.",
+    ),
     (r"(?:CT|VM|container) '?\d+'? (?:is )?not running", GuestStopped, "the guest is not running."),
 )
 _COMPILED = tuple((re.compile(pattern), error, sentence) for pattern, error, sentence in ERRORS)

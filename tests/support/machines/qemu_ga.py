@@ -9,18 +9,19 @@ import errno
 import itertools
 import json
 import socket
-import time
-from collections.abc import Callable, Mapping, Sequence
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import Guest
-from nanny_ops.lab.pve.state.guest_agent import Ended, Inside
+from nanny_ops.lab.pve.state.guest_agent import Ended, Inside, Programs, to_status
 
-#: Seconds for one answer, for a whole program, and between two polls.
-REPLY_TIMEOUT, MAX_RUNTIME, PAUSE = 10.0, 3600.0, 0.05
+#: Seconds for the agent to show that it is there, and then for its answer.
+SYNC_TIMEOUT, REPLY_TIMEOUT = 10.0, 120.0
 #: Bytes of a file that are read with one command.
 CHUNK_SIZE = 1 << 20
 
@@ -35,28 +36,26 @@ class RealInside:
 
     sockets: Mapping[int, Path]
     others: Inside
-    closing: Callable[[], bool] = lambda: False
+    #: The port serves one client at a time.
+    _lock: threading.Lock = field(default_factory=threading.Lock)
     _marks: "itertools.count[int]" = field(default_factory=lambda: itertools.count(1_000_000))
 
     def has(self, guest: Guest, program: str) -> bool:
-        """Return whether there is such a program. Raises Refusal with Proxmox VE's message."""
-        if guest.vmid not in self.sockets:
-            return self.others.has(guest, program)
-        try:
-            return self._run(guest, ["sh", "-c", 'command -v "$1"', "sh", program], b"").code == 0
-        except AgentRefused as error:
-            raise Refusal(500, f"Agent error: {error}") from error
-        except OSError as error:
-            raise Refusal(500, "QEMU guest agent is not running") from error
+        """Return whether a simulated machine has such a program; :class:`RealPrograms` asks the real ones."""
+        return self.others.has(guest, program)
 
     def run(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> Ended:
-        """Run a program to its end; one whose agent was restarted is lost."""
-        if guest.vmid not in self.sockets:
-            return self.others.run(guest, argv, stdin)
+        """Run a program of a simulated machine to its end."""
+        return self.others.run(guest, argv, stdin)
+
+    @contextmanager
+    def frozen(self, vmid: int) -> Iterator[None]:
+        """Keep the file systems of a whole machine frozen; the agent of a container would freeze this host's."""
+        self.ask(vmid, "guest-fsfreeze-freeze")
         try:
-            return self._run(guest, argv, stdin)
-        except (AgentRefused, OSError, ValueError):
-            return Ended(None, lost=True)
+            yield
+        finally:
+            self.ask(vmid, "guest-fsfreeze-thaw")
 
     def read(self, guest: Guest, path: str) -> bytes:
         """Return a file's content. Raises OSError."""
@@ -87,43 +86,76 @@ class RealInside:
 
     def ask(self, vmid: int, command: str, **arguments: Any) -> Any:
         """Return the result of one command. Raises AgentRefused, and OSError if the agent does not answer."""
-        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line:
-            line.settimeout(REPLY_TIMEOUT)
+        with self._lock, socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as line:
+            line.settimeout(SYNC_TIMEOUT)
             line.connect(str(self.sockets[vmid]))
             mark = next(self._marks)
-            for message in (
-                {"execute": "guest-sync", "arguments": {"id": mark}},
-                {"execute": command, "arguments": arguments},
-            ):
-                line.sendall(json.dumps(message).encode() + b"\n")
+            line.sendall(_request("guest-sync", {"id": mark}))
             with line.makefile("rb") as answers:
                 while (answer := _answer(answers.readline())).get("return") != mark:
                     continue  # left over from a client that did not wait for it
+                line.settimeout(REPLY_TIMEOUT)
+                line.sendall(_request(command, arguments))
                 answer = _answer(answers.readline())
         if "error" in answer:
             raise AgentRefused(str(answer["error"].get("desc", answer["error"])))
         return answer["return"]
 
     def _open(self, guest: Guest, path: str, mode: str) -> int:
-        try:
+        with _as_proxmox():
             return int(self.ask(guest.vmid, "guest-file-open", path=path, mode=mode))
-        except AgentRefused as error:
-            raise FileNotFoundError(errno.ENOENT, str(error).rpartition(": ")[2], path) from error
 
-    def _run(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> Ended:
-        given = {"input-data": base64.b64encode(stdin).decode()} if stdin else {}
-        pid = self.ask(
-            guest.vmid, "guest-exec", **{"path": argv[0], "arg": [*argv[1:]], "capture-output": True, **given}
-        )["pid"]
-        until = time.monotonic() + MAX_RUNTIME
-        while time.monotonic() < until and not self.closing():
-            status = self.ask(guest.vmid, "guest-exec-status", pid=pid)
-            if status["exited"]:
-                code = -int(status["signal"]) if "signal" in status else int(status["exitcode"])
-                out, err = (base64.b64decode(status.get(name, "")) for name in ("out-data", "err-data"))
-                return Ended(code, out, err)
-            time.sleep(PAUSE)
-        return Ended(None)
+
+@dataclass
+class RealPrograms(Programs):
+    """Passes each call for a machine with a socket on to its agent, and the agent's own errors back."""
+
+    inside: RealInside
+
+    def start(self, guest: Guest, argv: Sequence[str], stdin: bytes) -> int:
+        if guest.vmid not in self.inside.sockets:
+            return super().start(guest, argv, stdin)
+        arguments = {"path": argv[0], "arg": [*argv[1:]], "capture-output": True}
+        if stdin:
+            arguments["input-data"] = base64.b64encode(stdin).decode()
+        with _as_proxmox():
+            return int(self.inside.ask(guest.vmid, "guest-exec", **arguments)["pid"])
+
+    def result(self, guest: Guest, pid: int) -> dict[str, Any]:
+        if guest.vmid not in self.inside.sockets:
+            return super().result(guest, pid)
+        with _as_proxmox():
+            status = self.inside.ask(guest.vmid, "guest-exec-status", pid=pid)
+        if not status["exited"]:
+            return {"exited": 0}
+        code = -int(status["signal"]) if "signal" in status else int(status["exitcode"])
+        out, err = (base64.b64decode(status.get(name, "")) for name in ("out-data", "err-data"))
+        return to_status(Ended(code, out, err))
+
+    def reply(self, guest: Guest, command: str, simulated: Any) -> Any:
+        if guest.vmid not in self.inside.sockets:
+            return simulated
+        with _as_proxmox():
+            try:
+                return self.inside.ask(guest.vmid, f"guest-{command}")
+            except AgentRefused as error:
+                return {"error": {"desc": str(error)}}
+
+
+@contextmanager
+def _as_proxmox() -> Iterator[None]:
+    try:
+        yield
+    except AgentRefused as error:
+        if not str(error).isascii():  # the real worker crashes on the quotation marks around a missing program
+            raise Refusal(596, "Broken pipe") from error
+        raise Refusal(500, f"Agent error: {error}") from error
+    except (OSError, ValueError) as error:
+        raise Refusal(500, "QEMU guest agent is not running") from error
+
+
+def _request(command: str, arguments: Mapping[str, Any]) -> bytes:
+    return json.dumps({"execute": command, "arguments": arguments}).encode() + b"\n"
 
 
 def _answer(line: bytes) -> dict[str, Any]:

@@ -31,6 +31,8 @@ _SUPPORTED = (
 )
 #: Commands that exist only on Windows.
 _DISABLED = frozenset({"get-devices"})
+#: Those that a frozen agent answers.
+_WHILE_FROZEN = frozenset({"ping", "info", "sync", "sync-delimited", "fsfreeze-status", "fsfreeze-thaw"})
 #: Those that send no response on success.
 _SILENT = ("suspend-", "shutdown")
 _OSINFO = {
@@ -59,20 +61,40 @@ def _machine(api: Api, call: Call) -> Guest:
     return guest
 
 
+def _disabled(api: Api, guest: Guest, command: str) -> str:
+    """Return the agent's error for a command; it is the same for a freeze and for its settings. Empty if allowed."""
+    waits_for_thaw = _freeze_status(api, guest) == "frozen" and command not in _WHILE_FROZEN
+    if waits_for_thaw or f"guest-{command}" in guest.behaviour.agent_forbids:
+        return f"Command guest-{command} has been disabled: the command is not allowed"
+    return ""
+
+
+def _machine_for(api: Api, call: Call, command: str) -> Guest:
+    guest = _machine(api, call)
+    if error := _disabled(api, guest, command):
+        raise Refusal(500, f"Agent error: {error}")
+    return guest
+
+
 def execute(api: Api, call: Call) -> Any:
     """Start a program and return its PID."""
-    guest = _machine(api, call)
+    guest = _machine_for(api, call, "exec")
+    if not all(word.isascii() for word in call.words("command")):
+        # Some such words reach the real agent as invalid UTF-8, after which it answers nothing until its restart.
+        guest.behaviour.agent_answers = False
+        channel = "qmp" if api.cluster.release == "8.4" else "qga"
+        raise Refusal(500, f"VM {guest.vmid} {channel} command 'guest-exec' failed - got timeout", delay=5.0)
     return {"pid": api.programs.start(guest, call.words("command"), call.text("input-data").encode())}
 
 
 def execution(api: Api, call: Call) -> Any:
     """Return a program's status."""
-    return api.programs.result(_machine(api, call), call.number("pid"))
+    return api.programs.result(_machine_for(api, call, "exec-status"), call.number("pid"))
 
 
 def file_read(api: Api, call: Call) -> Any:
     """Return a file's content."""
-    guest, path = _machine(api, call), call.text("file")
+    guest, path = _machine_for(api, call, "file-open"), call.text("file")
     try:
         content = api.programs.inside.read(guest, path)
     except OSError as error:
@@ -88,7 +110,7 @@ def file_read(api: Api, call: Call) -> Any:
 
 def file_write(api: Api, call: Call) -> None:
     """Write a file; with ``encode=0`` the content comes in base64."""
-    guest, path = _machine(api, call), call.text("file")
+    guest, path = _machine_for(api, call, "file-open"), call.text("file")
     content = call.text("content").encode()
     if not call.flag("encode", default=True):
         try:
@@ -105,9 +127,13 @@ def _unopened(path: str, mode: str, error: OSError) -> Refusal:
     return Refusal(500, f"Agent error: failed to open file '{path}' (mode: '{mode}'): {error.strerror}")
 
 
-def _info(_api: Api, _guest: Guest) -> Any:
+def _info(api: Api, guest: Guest) -> Any:
     commands = [
-        {"name": f"guest-{name}", "enabled": name not in _DISABLED, "success-response": not name.startswith(_SILENT)}
+        {
+            "name": f"guest-{name}",
+            "enabled": name not in _DISABLED and not _disabled(api, guest, name),
+            "success-response": not name.startswith(_SILENT),
+        }
         for name in _SUPPORTED.split()
     ]
     return {"version": "7.2.22", "supported_commands": commands}
@@ -169,8 +195,8 @@ def _nothing(_api: Api, _guest: Guest) -> Any:
     return {}
 
 
-def _thawed(_api: Api, _guest: Guest) -> Any:
-    return "thawed"
+def _freeze_status(api: Api, guest: Guest) -> Any:
+    return "frozen" if api.clock() < guest.behaviour.frozen_until else "thawed"
 
 
 #: Command -> method, its result.
@@ -185,14 +211,20 @@ _COMMANDS: dict[str, tuple[str, Callable[[Api, Guest], Any]]] = {
     "get-vcpus": ("GET", _vcpus),
     "get-fsinfo": ("GET", _filesystems),
     "network-get-interfaces": ("GET", _interfaces),
-    "fsfreeze-status": ("POST", _thawed),
+    "fsfreeze-status": ("POST", _freeze_status),
 }
 
 
-def _answering(command: Callable[[Api, Guest], Any]) -> Callable[[Api, Call], Any]:
+def _result(api: Api, guest: Guest, name: str) -> Any:
+    if error := _disabled(api, guest, name):  # Proxmox VE passes it on with the status 200
+        return {"result": {"error": {"class": "CommandNotFound", "desc": error}}}
+    return {"result": api.programs.reply(guest, name, _COMMANDS[name][1](api, guest))}
+
+
+def _answering(name: str) -> Callable[[Api, Call], Any]:
     def answer(api: Api, call: Call) -> Any:
         """Return the result of the agent's command."""
-        return {"result": command(api, _machine(api, call))}
+        return _result(api, _machine(api, call), name)
 
     return answer
 
@@ -203,7 +235,7 @@ def any_command(api: Api, call: Call) -> Any:
     guest = _machine(api, call)
     if name not in _COMMANDS:
         raise Refusal(500, f"Agent error: the lab's machines do not know the command '{name}'")
-    return {"result": _COMMANDS[name][1](api, guest)}
+    return _result(api, guest, name)
 
 
 _AGENT = "/nodes/{node}/qemu/{vmid}/agent"
@@ -214,5 +246,5 @@ ROUTES = (
     Route("GET", f"{_AGENT}/exec-status", execution),
     Route("GET", f"{_AGENT}/file-read", file_read),
     Route("POST", f"{_AGENT}/file-write", file_write),
-    *(Route(method, f"{_AGENT}/{name}", _answering(command)) for name, (method, command) in _COMMANDS.items()),
+    *(Route(method, f"{_AGENT}/{name}", _answering(name)) for name, (method, _) in _COMMANDS.items()),
 )

@@ -36,6 +36,10 @@ class Behaviour:
     agent_answers: bool = True
     #: Seconds after its start before which the guest agent has not come up.
     agent_after: float = 0.0
+    #: The commands that the guest agent's settings forbid, such as ``guest-exec``.
+    agent_forbids: set[str] = field(default_factory=set)
+    #: Until when (seconds since the epoch) its file systems are frozen, as for the snapshot of another tool.
+    frozen_until: float = 0.0
     #: QEMU can save its running state.
     saves_state: bool = True
     #: Bytes that its file system holds and can hold; None: a container's is as large as its volume, a quarter full.

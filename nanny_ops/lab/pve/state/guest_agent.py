@@ -25,8 +25,6 @@ class Ended:
     code: int | None
     out: bytes = b""
     err: bytes = b""
-    #: The agent was restarted and knows nothing of it any more.
-    lost: bool = False
 
 
 class Inside(Protocol):
@@ -112,9 +110,7 @@ class Programs:
         def work() -> None:
             end = self.inside.run(guest, argv, stdin)
             with self._lock:
-                if end.lost:
-                    self._ends.pop((guest.vmid, pid), None)
-                elif end.code is not None and (guest.vmid, pid) in self._ends:
+                if end.code is not None and (guest.vmid, pid) in self._ends:
                     self._ends[guest.vmid, pid] = end
 
         self.spawn(work)
@@ -124,15 +120,26 @@ class Programs:
         """Return a program's status; once it has ended this can be asked only once. Raises Refusal."""
         with self._lock:
             if (guest.vmid, pid) not in self._ends:
-                raise Refusal(500, "Agent error: Invalid parameter 'pid'")
+                raise Refusal(500, f"Agent error: {_unknown_pid(guest)}")
             end = self._ends[guest.vmid, pid]
             if end is None:
                 return {"exited": 0}
             del self._ends[guest.vmid, pid]
-        return _to_status(end)
+        return to_status(end)
+
+    def reply(self, guest: Guest, command: str, simulated: Any) -> Any:
+        """Return the result of another command of the agent; a lab with a real agent asks that instead."""
+        del guest, command
+        return simulated
 
 
-def _to_status(end: Ended) -> dict[str, Any]:
+def _unknown_pid(guest: Guest) -> str:
+    """Return the words of Debian 13's agent, in which the number is garbled, or those of older ones."""
+    return "PID ld does not exist" if guest.behaviour.system.get("version-id") == "13" else "Invalid parameter 'pid'"
+
+
+def to_status(end: Ended) -> dict[str, Any]:
+    """Return the end of a program as Proxmox VE reports it."""
     code = end.code or 0
     payload: dict[str, Any] = {"exited": 1} | ({"signal": -code} if code < 0 else {"exitcode": code})
     for name, data in (("out", end.out), ("err", end.err)):
