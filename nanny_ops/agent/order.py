@@ -63,6 +63,8 @@ class Finding:
     after: str = ""
     #: How a reboot has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: str = ""
+    #: The pending changes of a guest that its reboot has applied.
+    applied_changes: list[str] = field(default_factory=list)
     report: PatchReport | None = None
     #: As in ``JobResult``.
     baseline: str = ""

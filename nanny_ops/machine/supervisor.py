@@ -50,6 +50,8 @@ from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, repair_options
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
+from nanny_ops.machine.proxmox.polling import PollingApi
+from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.root import Root, RootApi
 from nanny_ops.machine.proxmox.task import Api, Pace
 from nanny_ops.machine.run import ProcessResult, daemonize, run_to_files, signal_session
@@ -138,9 +140,19 @@ class Supervisor:
                 return prune.execute(busy)
             if isinstance(job, RollbackJob):
                 return RollbackRun(self.directory, job, journal, self.connect, self.pace, root=self.root).execute(busy)
-            check = partial(self._check_next_boot, job)
-            reboot = RebootRun(self.directory, job, journal, self.environ, now=self.now, check_next_boot=check)
-            return reboot.execute(stack.close)
+            return self._reboot(job, journal, stack.close)
+
+    def _reboot(self, job: RebootJob, journal: Journal, release: Callable[[], None]) -> JobResult:
+        with closing(qemu.connect_api(self.directory.parent, self.connect)) as token:
+            return RebootRun(
+                self.directory,
+                job,
+                journal,
+                self.environ,
+                now=self.now,
+                connect=lambda run, environ: PollingApi(Pvesh(run, environ), token),
+                check_next_boot=partial(self._check_next_boot, job),
+            ).execute(release)
 
     def _check_next_boot(self, job: RebootJob) -> next_boot.NextBoot:
         """Check a host or a VM. The VM is reached with the token of jobs, so that its permissions hold here too."""

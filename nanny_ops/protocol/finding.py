@@ -17,6 +17,7 @@ FindingKind = Literal[
     "version_drift",
     "no_health_check",
     "not_strict",
+    "restricted_agent",
 ]
 FindingState = Literal["open", "muted", "resolved"]
 
@@ -62,6 +63,12 @@ TOPICS: dict[FindingKind, Topic] = {
         "system",
         "Upgrade it to a release that gets security fixes. See what stands in the way: nanny-ops release-upgrade check",
         "The end of support is",
+    ),
+    "restricted_agent": Topic(
+        "Guest agent restricted",
+        "guest",
+        "Take the steps in the detail, or leave it to other tools: nanny-ops guest exclude",
+        "The guest agent is",
     ),
     "no_schedule": Topic(
         "In no schedule", "guest", "Include it in a schedule: nanny-ops schedule add", "The schedule is"

@@ -7,8 +7,9 @@ from nanny_ops.protocol.text.plural import first_of
 
 #: Empty for a guest that nanny-ops patches. ``own_tools``: an appliance, or a system without a patch script.
 #: ``new_image``: a container from an OCI image. ``no_guest_agent``: a virtual machine whose system is not known.
+#: ``restricted_agent``: a virtual machine whose guest agent may not install updates.
 #: ``admin``: a guest that an admin has excluded; unlike those of the others, its updates are known.
-KeptBy = Literal["", "admin", "own_tools", "new_image", "no_guest_agent"]
+KeptBy = Literal["", "admin", "own_tools", "new_image", "no_guest_agent", "restricted_agent"]
 
 LABEL = "Left alone"
 #: The remark after the names of such guests, in the order of the line.
@@ -17,8 +18,10 @@ REMARKS = {
     "own_tools": "own updater",
     "new_image": "updated by a new image",
     "no_guest_agent": "no guest agent",
+    "restricted_agent": "guest agent restricted",
 }
 ADD_GUEST_AGENT = "To have a Linux VM patched, install qemu-guest-agent in it and enable the option QEMU Guest Agent."
+ALLOW_GUEST_AGENT = "'nanny-ops finding list' has the steps that lift the restriction."
 #: Guests of one kind that the line names.
 NAMED = 7
 
@@ -40,7 +43,6 @@ def line(guests: Iterable[tuple[str, str]]) -> str:
     listed = list(guests)
     if not listed:
         return ""
-    text = f"{LABEL}: {names(listed)}."
-    if any(kept_by == "no_guest_agent" for _, kept_by in listed):
-        return f"{text} {ADD_GUEST_AGENT}"
-    return text
+    kinds = {kept_by for _, kept_by in listed}
+    ways = {"no_guest_agent": ADD_GUEST_AGENT, "restricted_agent": ALLOW_GUEST_AGENT}
+    return " ".join([f"{LABEL}: {names(listed)}.", *(way for kind, way in ways.items() if kind in kinds)])

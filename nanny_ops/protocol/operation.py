@@ -211,7 +211,7 @@ class Outcome(StrEnum):
     NO_GUEST_AGENT = (
         "no_guest_agent",
         "The virtual machine's guest agent is missing, disabled or may not run programs.",
-        "Install and enable `qemu-guest-agent`, and allow `guest-exec` in `/etc/qemu/qemu-ga.conf`.",
+        "Take the steps that the reason names, or install and enable `qemu-guest-agent`.",
     )
     DISK_FULL = (
         "disk_full",

@@ -9,6 +9,7 @@ from annotated_types import Ge, Le, MaxLen
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.installed import InstalledReport
+from nanny_ops.protocol.pve.pending_changes import PendingChanges
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
@@ -352,6 +353,9 @@ class PatchReport:
     system: System | None = None
     #: The kind of appliance that the target has turned out to be, such as ``truenas``; nothing is installed there.
     appliance: Word = ""
+    #: The guest's pending changes in Proxmox VE, and those that its rollout's reboot has applied since.
+    pending_changes: PendingChanges = field(default_factory=list)
+    applied_changes: PendingChanges = field(default_factory=list)
     #: Null for an ordinary patch.
     release_upgrade: ReleaseReport | None = None
     steps: Annotated[list[Step], MaxLen(MAX_STEPS)] = field(default_factory=list)
@@ -408,6 +412,11 @@ class PatchReport:
     def failed_packages(self) -> list[Suspect]:
         """Return the suspects that dpkg could not install."""
         return [suspect for suspect in self.suspects if suspect.why == INSTALLATION]
+
+    @property
+    def suspected_changes(self) -> list[str]:
+        """Return the applied changes if the guest was well until its reboot; they are suspected before any package."""
+        return [] if self.losses() or self.failed_packages() else self.applied_changes
 
     def snapshot_name(self) -> str | None:
         """Return the snapshot from before this job; empty if it has none any more, and None if it does not say."""

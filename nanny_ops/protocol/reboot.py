@@ -1,12 +1,13 @@
 """Reboots: ordered by users, acknowledged by the agent, completed by proof that the target has restarted."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Annotated, ClassVar, Literal
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.operation import Claim
+from nanny_ops.protocol.pve.pending_changes import PendingChanges
 
 #: Seconds from the acknowledgement until the target must have restarted: default, minimum and maximum.
 DEFAULT_TIMEOUT, MIN_TIMEOUT, MAX_TIMEOUT = 300, 30, 3600
@@ -71,6 +72,8 @@ class RebootResult:
     after: Annotated[str, MaxLen(MARK_CAP)] = ""
     #: How it has ended, as a value of ``StepEnd``; empty if its outcome says all, and from agents before 0.5.0.
     end: Annotated[str, MaxLen(64)] = ""
+    #: The pending changes of a guest that its reboot has applied.
+    applied_changes: PendingChanges = field(default_factory=list)
     lease: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
     claim: Claim = ""
 

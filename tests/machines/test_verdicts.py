@@ -1,6 +1,5 @@
 """A few scenarios of ``./run bench verdicts``: harmful updates are rolled back, and unusual healthy ones are not."""
 
-
 import pytest
 
 from benchmarks._verdicts.trial import Trial

@@ -39,6 +39,7 @@ class Reboot(JobOperation[RebootRecord]):
             before=finding.before,
             after=finding.after,
             end=finding.end,
+            applied_changes=finding.applied_changes,
             lease=order.lease,
             claim=order.claim,
         )

@@ -37,8 +37,8 @@ FULL_DAYS, RELIEVED_DAYS = 14, 30
 #: The share of LVM's limit for a thin pool's metadata at which the finding opens, and below which it is resolved.
 #: It opens before patches are refused, which with the least metadata happens at 0.82.
 METADATA_FULL, METADATA_RELIEVED = 0.8, 0.75
-#: Characters of a detail.
-DETAIL_CAP = 400
+#: Characters of a detail; the steps for a restricted guest agent must fit.
+DETAIL_CAP = 900
 #: What is wrong with an object: empty if nothing is, None if that is unknown.
 Details = Mapping[Target, str | None]
 
@@ -53,11 +53,13 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
     by_choice = schedule_cover.unpatched_by_choice(view.tx, team_id, view.now)
     unpatched = left_alone | {item: "" for item in guests if item.id in by_choice}
     unreadable = {item: view.upkeep[item].kept.unreadable for item in machines if item in view.upkeep}
+    vms = [item for item in guests if item.kind == "qemu"]
     found: dict[FindingKind, Details] = {
         "backup_failed": _failed_backups(view, team_id, guests, hosts),
         "storage_filling": storages,
         "certificate": _certificates(view, hosts) if hosts else {},
         "no_health_check": unreadable | unpatched,
+        "restricted_agent": {item: "" if item.id in by_choice else _restriction(view, item) for item in vms},
         "no_backup": _missing_backups(view, guests) if guests else {},
         "end_of_life": {**_releases(view, machines), **left_alone} if machines else {},
         "no_schedule": {**_unscheduled(view, team_id, guests), **unpatched},
@@ -69,6 +71,11 @@ def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
             yield Sighting(kind, item.scope, _key(item), _name(item), _path(item), known, opens=item not in easing)
     yield from _versions(hosts)
     yield from _open_policies(view, team_id)
+
+
+def _restriction(view: FleetView, guest: Target) -> str:
+    alone = view.upkeep[guest].left_alone
+    return alone.reason if alone and alone.kept_by == "restricted_agent" else ""
 
 
 def _key(item: Target) -> str:

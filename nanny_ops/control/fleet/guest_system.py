@@ -2,11 +2,13 @@
 
 import re
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_status
-from nanny_ops.control.fleet.store import fact_store
+from nanny_ops.control.fleet.installed import CHECK_DUE
+from nanny_ops.control.fleet.store import fact_store, patch_status_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.patch_scripts.distribution import named, script_for
@@ -44,6 +46,19 @@ def with_checked(reported: Sequence[str], checked: Mapping[str, Any]) -> list[st
 def unknown_reason(tx: Tx, guest: Guest) -> str:
     """Explain why the system of a virtual machine is unknown, and what to do."""
     return f"The operating system of virtual machine {guest.vmid} is not known yet. {_reason(tx, guest)}"
+
+
+def has_become_known(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
+    """Return whether a guest agent names the system in a guest's new body, and did not in the old one."""
+    old, new = ((body.get("guest_agent") or {}).get("os_id") for body in (before, after))
+    return bool(new) and not old
+
+
+def check_again(tx: Tx, guest: Guest) -> None:
+    """Drop the reason for which a guest's first check could not be ordered, and have that check made now."""
+    kept = patch_status_store.find(tx, guest.scope, f"{guest.kind}:{guest.vmid}")
+    if kept is not None and kept.looked_at is None and kept.trouble and kept.trouble_outcome is None:
+        patch_status_store.put(tx, replace(kept, trouble="", body={**kept.body, CHECK_DUE: True}))
 
 
 def reason(line: fact_store.Fact, guest: Guest) -> str:

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.fleet_events import Change, Place
-from nanny_ops.control.fleet import guest_record, left_alone, series
+from nanny_ops.control.fleet import guest_record, guest_system, left_alone, series
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
@@ -237,6 +237,8 @@ def merge_guests(tx: Tx, context: MergeContext, nodes: Mapping[str, Node]) -> tu
         (fresh if old is None else changed).append(new)
         if old is not None and body.get("has_entrypoint") and not bodies.get(vmid, {}).get("has_entrypoint"):
             from_images[new.id] = f"lxc:{vmid}"
+        if old is not None and guest_system.has_become_known(bodies.get(vmid, {}), body):
+            guest_system.check_again(tx, new)
         changes += of_guest(context.scope, old, new, bodies.get(vmid, {}), body)
     inventory_store.add_guests(tx, fresh)
     inventory_store.change_guests(tx, changed)

@@ -1,7 +1,8 @@
 """The guests that nanny-ops leaves alone, and which therefore need no attention. Only this module decides that.
 
 One that it cannot patch gets no order unless a script is named, and is never up to date. The evidence is what
-Proxmox VE and the guest agent report, and what a job has found inside (``machine/procedure/appliance.py``).
+Proxmox VE and the guest agent report, and what a job has found inside (``machine/procedure/appliance.py`` and
+``machine/targets/agent_restriction.py``).
 
 One that an admin has excluded, here or by its tag, is still checked for updates, but gets none.
 """
@@ -15,7 +16,7 @@ from typing import Any
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_system
 from nanny_ops.control.fleet.store import evidence_store, patch_status_store, selection_store
-from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, Evidence
+from nanny_ops.control.fleet.store.evidence_store import APPLIANCE, NAMED_SCRIPT, RESTRICTION, Evidence
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary, ListedGuest
 from nanny_ops.control.guests import stored_exclusion
@@ -24,6 +25,7 @@ from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.protocol.exclusion import TAG, Exclusion
 from nanny_ops.protocol.kept_by import ADD_GUEST_AGENT, KeptBy
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pve.guest import is_agent_enabled
 
@@ -51,6 +53,8 @@ KERNELS = {
     "IPFire": re.compile(r"-ipfire$"),
     "BSD": re.compile(r"^\d+\.\d+-(RELEASE|STABLE|CURRENT)"),
 }
+#: Characters that are kept of the reason for a restricted guest agent.
+MAX_RESTRICTION = 700
 #: Editions that are updated as a whole, and have the ID of Fedora or RHEL.
 _OSTREE_EDITION = re.compile(r"CoreOS|Silverblue|Kinoite|Atomic|IoT Edition")
 #: Proxmox VE's types of Windows: wxp, w2k, w2k3, w2k8, wvista, and win7 to win11.
@@ -84,11 +88,13 @@ def of(evidence: Evidence) -> LeftAlone | None:
     """Return what keeps a guest current; None if a shipped script does, or if its system has yet to be read."""
     if kind := evidence.checked.get(APPLIANCE):
         return from_outside(evidence) or _with_own_updater(NAMES.get(kind, kind))
+    if restriction := evidence.checked.get(RESTRICTION):
+        return from_outside(evidence) or LeftAlone("restricted_agent", "", restriction)
     return from_outside(evidence)
 
 
 def from_outside(evidence: Evidence) -> LeftAlone | None:
-    """Return the same without what a job has called an appliance; the daily check asks such a guest again."""
+    """Return the same without what a job has found inside; the daily check asks such a guest again."""
     if evidence.kind == "lxc":
         return _of_container(evidence)
     return _of_virtual_machine(evidence)
@@ -143,6 +149,19 @@ def after_order(
         changed.pop(NAMED_SCRIPT, None)
     elif is_complete:
         changed[NAMED_SCRIPT] = True
+    return changed
+
+
+def with_restriction(
+    body: Mapping[str, Any], report: PatchReport | None, vmid: int | None, reason: str, *, has_succeeded: bool
+) -> dict[str, Any]:
+    """Return the body of a patch status with what an order has shown of the guest agent."""
+    changed = dict(body)
+    if report is not None and report.end == StepEnd.AGENT_RESTRICTED:
+        check = f"The daily check notices the change, and 'nanny-ops patch run --vmid {vmid}' does so at once."
+        changed[RESTRICTION] = f"{plain(reason)[:MAX_RESTRICTION]} {check}"
+    elif has_succeeded or (report is not None and report.system is not None):  # its script has run
+        changed.pop(RESTRICTION, None)
     return changed
 
 

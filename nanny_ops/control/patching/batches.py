@@ -108,7 +108,9 @@ def plan(tx: Tx, person: Person, request: BatchRequest, key: str, now: datetime,
             **{name: value for name, value in asdict(request).items() if name in {"order", "select", "exclude"}},
             "warnings": selection_warning.find(tx, team_id, request.select, request.exclude, chosen.targets)
             + _warnings_of(orders)
-            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings()
+            + Forecast(tx, team_id, Work(request.order, [now]), [target for target, _ in orders], now).warnings(
+                backups=True
+            )
             + [f"{target.name}: {own_machine.GUEST}" for target, item in orders if item.request_as(PatchSpec).last]
             + ([cve.nobody(request.order)] if request.order.cves and not orders else []),
         },

@@ -53,6 +53,7 @@ from nanny_ops.protocol.agents.policy import (
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.text import times
 from nanny_ops.protocol.text.plural import counted
 
@@ -66,6 +67,7 @@ WITHOUT = {
     "drain": "its maintenance cannot start",
     "prune": "only a later patch removes its expired snapshots",
 }
+BACKUP_INSTEAD = "It gets a backup instead, and is not rolled back automatically."
 UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them; an older one never does.")
 
 
@@ -110,10 +112,11 @@ class Forecast:
         self._rolled_back = {} if work.holds_back else hold_proposal.warnings(tx, team_id, work.terms, now)
         read_ahead(tx, team_id, machines)
 
-    def warnings(self, *, refusals: bool = False) -> list[str]:
+    def warnings(self, *, refusals: bool = False, backups: bool = False) -> list[str]:
         """Return each warning once, after the names of its targets.
 
         ``refusals`` adds why a target would get no order, for callers that draft none themselves.
+        ``backups`` adds why a guest gets a backup in place of a snapshot, for callers that show no protection.
         """
         names: dict[str, list[str]] = defaultdict(list)
         for machine in self._without_left_alone() if refusals else self._machines:
@@ -123,6 +126,9 @@ class Forecast:
             outlook = self.of(machine)
             for text in filter(None, (outlook.gap, *outlook.warnings)):
                 names[text].append(machine.name)
+            is_instead = outlook.protection == "backup" and self._work.terms.protect == "prefer-snapshot"
+            if backups and is_instead and outlook.own_gap:
+                names[f"{outlook.own_gap} {BACKUP_INSTEAD}"].append(machine.name)
         return warning_lines(names)
 
     def _without_left_alone(self) -> Sequence[Candidate]:
@@ -150,7 +156,13 @@ class Forecast:
         return Outlook(
             shield.kind,
             shield.gap,
-            [*of_node, *shield.remarks, *self._of_updates(machine, agent), *self._misspelt],
+            [
+                *of_node,
+                *shield.remarks,
+                *self._of_pending_changes(machine, shield),
+                *self._of_updates(machine, agent),
+                *self._misspelt,
+            ],
             shield.own_gap,
         )
 
@@ -160,6 +172,16 @@ class Forecast:
         if machine.agent is None or not script_id:
             return ""
         return script_support.obstacle(machine.agent, scripts.named(self._tx, script_id, [self._team_id]), feature)
+
+    def _of_pending_changes(self, machine: Candidate, shield: Shield) -> Iterator[str]:
+        effects = ["a reboot applies them"] if "reboot" in self._work.kinds else []
+        if shield.kind == "snapshot":
+            effects.append("a rollback discards them")
+        if machine.guest is None or not effects:
+            return
+        guest = proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
+        if guest and (changes := guest.body.get("pending_changes")):
+            yield f"It has pending changes in Proxmox VE ({pending_changes.listed(changes)}); {', and '.join(effects)}."
 
     def _of_pinned_script(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         policy = self._policy(agent)
@@ -233,6 +255,7 @@ class Forecast:
             setups=guest_disks.setups(self._tx, guest),
             stalls=guest_disks.stalls(self._tx, guest),
             snapshot_series=guest_disks.snapshot_series(self._tx, guest),
+            zfs_claims=guest_disks.zfs_claims(self._tx, guest),
             temporary_copy=guest_disks.temporary_copy(self._tx, guest, self._now),
             claimed={
                 name: sum(pool[vmid] for vmid in takewhile(lambda other: other != guest.vmid, pool))

@@ -55,6 +55,7 @@ class GuestSetting:
     setups: Mapping[str, StorageSetup] = field(default_factory=dict)
     stalls: Mapping[str, int] = field(default_factory=dict)
     snapshot_series: Sequence[str] = ()
+    zfs_claims: Mapping[str, int] = field(default_factory=dict)
     temporary_copy: tuple[int, int] = (0, 0)
     #: The bytes that the snapshots of the guests before it may claim, by storage.
     claimed: Mapping[str, int] = field(default_factory=dict)
@@ -114,7 +115,7 @@ def _snapshot(guest: GuestSetting) -> Shield:
     for storage in filter(None, map(guest.storages.get, guest_disks.storages_of(guest.body))):
         needed = MIN_FREE_BYTES
         if setup := guest.setups.get(storage.name):
-            claims[storage.name] = setup.snapshot_claim(guest.kind, disks)
+            claims[storage.name] = setup.snapshot_claim(guest.kind, disks, guest.zfs_claims)
             needed = protection.snapshot_reserve(storage.total or 0) + claims[storage.name]
         if lack := lack_of_room(storage, needed, "snapshot"):
             if any(maker_of(item.get("description", "")) for item in guest.body.get("snapshots") or ()):

@@ -80,6 +80,12 @@ def snapshot_series(tx: Tx, guest: Guest) -> list[str]:
     return patterns if patterns and any(setup.type == "zfspool" for setup in setups_in_use(tx, guest)) else []
 
 
+def zfs_claims(tx: Tx, guest: Guest) -> Mapping[str, int]:
+    """Return the bytes that a snapshot would reserve, by volume of thick ZFS on a guest's node."""
+    node = _node(tx, guest)
+    return (node.body.get("zfs_snapshot_claims") if node else None) or {}
+
+
 def temporary_copy(tx: Tx, guest: Guest, now: datetime) -> tuple[int, int]:
     """Return the bytes that vzdump copies first outside a tmpdir, and those free on the node's root file system.
 

@@ -106,7 +106,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         check_arguments(request)
         target = order_target.find(tx, agent, request.vmid, request.lxc_id)
         if not (request.script_id or request.as_shown):  # first, since any other refusal would ask for attention
-            _refuse_left_alone(tx, person, agent, target)
+            _refuse_left_alone(tx, person, agent, target, request.mode)
         options.check(tx, request, target.name, agent.team_id)
         options.require_support(agent, request, target.name)
         place = TaggedGuest(target.guest.id, target.guest.tags) if target.guest is not None else None
@@ -419,14 +419,15 @@ def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tu
     return spec
 
 
-def _refuse_left_alone(tx: Tx, person: Person, agent: Agent, target: Target) -> None:
+def _refuse_left_alone(tx: Tx, person: Person, agent: Agent, target: Target, mode: str) -> None:
     """Raise NoScriptForTarget, with ``kept_by`` in its details, for a guest that something else keeps current."""
     if (guest := target.guest) is None:
         return
     evidence = Evidence(guest.kind, guest.ostype, guest.body, _checked(tx, agent, target))
     is_daily_check = person.id == scheduled_scan.SCAN_AUTHOR
     alone = left_alone.from_outside(evidence) if is_daily_check else left_alone.of(evidence)
-    if alone is not None:
+    # A dry run shows whether the restriction was lifted.
+    if alone is not None and not (alone.kept_by == "restricted_agent" and mode == "dry-run"):
         raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
 
 

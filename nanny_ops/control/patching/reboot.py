@@ -73,7 +73,9 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         """Return the marks of the target; a success needs two that differ. Raises ValidationFailed."""
         if succeeded and not (result.before and result.after and result.before != result.after):
             raise ValidationFailed("after must differ from before, or the reboot is not proved.", field="after")
-        marks = {"before": plain(result.before), "after": plain(result.after)}
+        marks: dict[str, Any] = {"before": plain(result.before), "after": plain(result.after)}
+        if result.applied_changes:
+            marks["applied_changes"] = [plain(change) for change in result.applied_changes]
         return marks | {"end": plain(result.end)} if result.end else marks
 
     def to_record(self, order: StoredOrder) -> RebootRecord:

@@ -32,6 +32,7 @@ from nanny_ops.control.patching.store import prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
 from nanny_ops.protocol.snapshot import SnapshotRow
 
@@ -222,6 +223,8 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     warnings = []
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
+    if changes := guest.body.get("pending_changes"):
+        warnings.append(f"Its pending changes in Proxmox VE are discarded ({pending_changes.listed(changes)}).")
     if guest.lock:
         warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE rolls no locked guest back.")
     if guest.body.get("ha_state") == "error":

@@ -170,5 +170,6 @@ class RebootProof:
     after: str = ""
     #: As in ``RebootResult``.
     end: str = ""
+    applied_changes: list[str] = field(default_factory=list)
     #: Microseconds since 1970.
     began_at: int | None = None

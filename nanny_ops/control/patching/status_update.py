@@ -55,6 +55,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         body = _with_cautions(body, order, report)
     is_named = bool(order.request_as(PatchSpec).script_id)
     body = left_alone.after_order(body, report, is_named=is_named, is_complete=is_complete)
+    body = left_alone.with_restriction(body, report, order.vmid, order.reason, has_succeeded=order.outcome in GOOD)
     if report is not None and report.release_upgrade is not None:
         body = _after_upgrade(before.body, body, report, order.id, now)
     body = fleet_readiness.without_outdated(before.body, body)

@@ -33,6 +33,8 @@ from nanny_ops.protocol.text.plural import counted
 
 def apply(run: Run, target: Target, order: StoredOrder) -> None:
     """Take a target on from an order that has ended."""
+    if order.kind == "reboot":
+        boot_failure.note_applied_changes(run.tx, target.orders.patch, order)
     ended = target_end.of(run, target, order)
     target.node = order.spec.node or target.node  # a waiting order follows its guest
     if not _has_only_prepared(run, target, order, ended):

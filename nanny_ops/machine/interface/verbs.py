@@ -412,6 +412,8 @@ class JobResult:
     after: str = ""
     #: How a reboot has ended, as a value of ``StepEnd``; empty if its outcome says all.
     end: str = ""
+    #: The pending changes of a guest that its reboot has applied.
+    applied_changes: list[str] = field(default_factory=list)
     #: The result for each snapshot that was to be removed.
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None

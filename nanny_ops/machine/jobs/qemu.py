@@ -16,9 +16,11 @@ import nanny_ops
 from nanny_ops.errors import (
     GuestAgentError,
     GuestAgentForbids,
+    GuestAgentFrozen,
     GuestAgentOff,
     GuestAgentSilent,
     GuestFileDamaged,
+    GuestProgramLost,
     GuestProgramMissing,
     GuestProgramUnfinished,
     GuestStopped,
@@ -32,7 +34,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.access import ApiClient
 from nanny_ops.machine.proxmox.guest_agent import Ended
 from nanny_ops.machine.run import ProcessResult
-from nanny_ops.machine.targets import container_scripts
+from nanny_ops.machine.targets import agent_restriction, container_scripts
 from nanny_ops.machine.targets.target import (
     COMMAND_MARGIN,
     MARGIN,
@@ -48,10 +50,13 @@ from nanny_ops.machine.targets.target import (
 )
 from nanny_ops.machine.targets.vm_exec import VmExec
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
 #: Seconds to wait for the guest agent before a script is copied; it may be busy with a freeze.
 READY = 60.0
+#: Attempts to copy a script; an overloaded guest agent misses a call now and then.
+COPIES = 3
 #: The client's exit code if the script's is unknown, and the prefix of its last stderr line in that case.
 LOST, SIGN = 255, "nanny-vm "
 #: Seconds until a run that seems to be gone is checked again: it may just be starting.
@@ -61,6 +66,7 @@ _OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
     (GuestStopped, Outcome.TARGET_STOPPED),
     (ProxmoxGone, Outcome.TARGET_UNKNOWN),
     (GuestFileDamaged, Outcome.CHECKSUM_MISMATCH),
+    (GuestAgentFrozen, Outcome.BLOCKED),
     (GuestAgentOff, Outcome.NO_GUEST_AGENT),
     (GuestAgentSilent, Outcome.NO_GUEST_AGENT),
     (GuestAgentForbids, Outcome.NO_GUEST_AGENT),
@@ -74,7 +80,7 @@ _OUTCOMES: tuple[tuple[type[MachineError], Outcome], ...] = (
 def problem_of(error: MachineError) -> Problem:
     """Convert an error in reaching a VM to a job's outcome and reason."""
     outcome = next((word for kind, word in _OUTCOMES if isinstance(error, kind)), Outcome.AGENT_ERROR)
-    return Problem(outcome, error.message)
+    return Problem(outcome, error.message, end=StepEnd.NODE_NOT_READY if isinstance(error, GuestAgentFrozen) else None)
 
 
 class UnavailableApi:
@@ -119,14 +125,16 @@ class Qemu:
 
     def stage(self, call: Call) -> Problem | None:
         """Make a private folder in the machine, write the script, and verify it there by its checksum."""
-        place = folder(call.job_id)
         try:
             self.inside.await_ready(READY)
-            result = self.inside.sh(container_scripts.PREPARE, place)
-            if problem := self._failure(result, "a private folder could not be created in /var/tmp"):
-                return problem
-            self.inside.write(f"{place}/script", call.script.read_bytes())
-            return self._verify(call)
+            for _ in range(COPIES - 1):
+                try:
+                    return self._copy(call)
+                except GuestAgentFrozen:  # it was waited for already
+                    raise
+                except (GuestAgentSilent, GuestProgramLost):
+                    self.inside.await_ready(READY)
+            return self._copy(call)
         except MachineError as error:
             return problem_of(error)
 
@@ -199,6 +207,16 @@ class Qemu:
         return ProcessResult(
             argv=tuple(argv), exit_code=code, stdout=stdout, stderr=stderr, timed_out=timed_out, seconds=passed
         )
+
+    def _copy(self, call: Call) -> Problem | None:
+        if problem := agent_restriction.find(self.inside):
+            return problem
+        place = folder(call.job_id)
+        result = self.inside.sh(container_scripts.PREPARE, place)
+        if problem := self._failure(result, "a private folder could not be created in /var/tmp"):
+            return problem
+        self.inside.write(f"{place}/script", call.script.read_bytes())
+        return self._verify(call)
 
     def _verify(self, call: Call) -> Problem | None:
         place, wanted = folder(call.job_id), call.interpreter.looked_up

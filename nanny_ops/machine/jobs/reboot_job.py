@@ -26,6 +26,7 @@ from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.next_boot import NextBoot
+from nanny_ops.machine.proxmox import pending as pending_settings
 from nanny_ops.machine.proxmox import power
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
@@ -36,6 +37,7 @@ from nanny_ops.machine.system.neighbour import Neighbours
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.text import clock
 
 log = logging.getLogger(__name__)
@@ -222,7 +224,17 @@ class RebootRun:
         self._hand_over(guest, ending)
         end = ending.end or ""
         reason = f"{ending.reason} {facts.next_boot_remark}".strip()
-        return JobResult(outcome=ending.outcome.value, reason=reason, before=before, after=ending.after, end=end)
+        applied = [] if ending.outcome is Outcome.NOT_REBOOTED else facts.pending_changes
+        if applied and not self.job.after_patch:  # after a patch, the report names them
+            reason = f"{reason} The reboot has applied its pending changes ({pending_changes.listed(applied)})."
+        return JobResult(
+            outcome=ending.outcome.value,
+            reason=reason,
+            before=before,
+            after=ending.after,
+            end=end,
+            applied_changes=applied,
+        )
 
     def _require_ready(self, guest: Guest) -> Mapping[str, Any]:
         """Return the status of a guest that Proxmox VE could start again. Raises ProxmoxError."""
@@ -235,6 +247,8 @@ class RebootRun:
 
     def _reboot_guest(self, guest: Guest, status: Mapping[str, Any]) -> None:
         """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""
+        if changes := pending_settings.read(self.api, guest):
+            self.journal.note(pending_changes=changes)
         if guest.kind == "qemu":
             self.journal.note(vm_signs=vm_boot.read_signs(self.api, guest, status, self.neighbours))
 

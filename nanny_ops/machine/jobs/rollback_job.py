@@ -37,6 +37,7 @@ from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import REASON_CAP
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.snapshot import maker_of
 
 #: Seconds to wait for a lock or a task of the guest; after a backup the person should decide again.
@@ -170,7 +171,10 @@ class RollbackRun:
         return self._restore_power(steps, Outcome.UNKNOWN, reason)
 
     def _done(self) -> str:
-        return f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
+        done = f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
+        if changes := self.journal.facts.pending_changes:
+            return f"{done} That has discarded its pending changes ({pending_changes.listed(changes)})."
+        return done
 
     def _not_done(self, error: ProxmoxError) -> tuple[Outcome, str]:
         """Return the result of a rollback that has failed after the check, without a task that may still run."""

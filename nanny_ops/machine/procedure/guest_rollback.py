@@ -27,6 +27,7 @@ from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha, power, snapshot, task, thin_pool
+from nanny_ops.machine.proxmox import pending as pending_settings
 from nanny_ops.machine.proxmox.guest_location import status_anywhere
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.power import Guest
@@ -194,6 +195,8 @@ class GuestRollback:
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)
+        if changes := pending_settings.read(self.pve.api, guest):
+            self.journal.note(pending_changes=changes)
         if must_run:
             self._note_start(guest, HA_STOP if ha.manages(status) else 0)
         # The task stops the guest behind the back of HA, which would try to start it and then relocate it.

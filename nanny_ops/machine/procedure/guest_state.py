@@ -2,6 +2,7 @@
 
 from nanny_ops.errors import MachineError, ProxmoxError, TaskFailed
 from nanny_ops.machine.launch import pending_start
+from nanny_ops.machine.procedure import preflight
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -35,7 +36,10 @@ def start(context: JobContext) -> str:
     power.start(api, guest, pace=context.pace)
     if managed:
         context.pve.find()  # ends the job as moved if HA has started it on another node, where restore() stops it
-    await_ready(context)
+    try:
+        await_ready(context)
+    finally:  # a restricted guest agent is also the better reason for a wait in vain
+        preflight.check_guest_agent(context, context.pve)
     return "The guest was stopped and has been started for this job."
 
 

@@ -170,6 +170,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     ha_wanted: str = ""
     #: Whether the job may have cleared its HA flag ``auto-rebalance``, and so has to set it again.
     rebalancing_paused: bool = False
+    #: Its pending changes in Proxmox VE, as last read before the patch, the reboot or the rollback.
+    pending_changes: list[str] = field(default_factory=list)
 
     # Protection
     #: The name of the snapshot, recorded before Proxmox VE is asked for it.
@@ -365,6 +367,7 @@ ONLY_REPORTED = frozenset(
         "next_boot_remark",
         "node",
         "overridden",
+        "pending_changes",
         "protection_remark",
         "strays",
         "suspects",

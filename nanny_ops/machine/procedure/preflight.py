@@ -3,14 +3,16 @@
 from pathlib import Path
 from typing import Any, Literal
 
-from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxGone, ProxmoxUnauthorized
+from nanny_ops.errors import GuestAgentFrozen, ProxmoxError, ProxmoxForbidden, ProxmoxGone, ProxmoxUnauthorized
 from nanny_ops.machine.procedure import start_check, storage_room
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
-from nanny_ops.machine.proxmox import ha, power, quorum
+from nanny_ops.machine.proxmox import ha, pending, power, quorum
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.task import Api
+from nanny_ops.machine.targets import agent_restriction
+from nanny_ops.machine.targets.vm_exec import VmExec
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve.protection import HA_STANDSTILL
@@ -53,8 +55,26 @@ def _guest(context: JobContext, pve: PveGuest) -> str:
     if will_start or not context.job.dry_run:
         check_quorum(pve.api, context.pmxcfs)
     if not context.job.dry_run:
+        if state == "running":
+            check_guest_agent(context, pve)
         storage_room.check(context, pve)
+        if changes := pending.read(pve.api, pve.find()):
+            context.remember(pending_changes=changes)
     return f"The guest is {state} on node {pve.node}."
+
+
+def check_guest_agent(context: JobContext, pve: PveGuest) -> None:
+    """Raise StepFailed for a running VM whose guest agent may not patch it. Raises GuestAgentFrozen."""
+    if context.job.guest != "qemu":
+        return
+    try:
+        problem = agent_restriction.find(VmExec(pve.api, pve.vmid, context.pace))
+    except GuestAgentFrozen:
+        raise
+    except ProxmoxError:  # the copy of the script waits for a silent agent, and names any other fault
+        return
+    if problem:
+        raise StepFailed(problem.outcome, problem.reason, says_unchanged=True, end=problem.end)
 
 
 def _note_state(context: JobContext, pve: PveGuest) -> Literal["running", "stopped"]:

@@ -10,7 +10,7 @@ from nanny_ops.machine.procedure import storage_room
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.target_query import Query, run_queries
-from nanny_ops.machine.proxmox import snapshot, thin_pool
+from nanny_ops.machine.proxmox import snapshot, thin_pool, zfs
 from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.logic.package_list import plain
@@ -31,8 +31,9 @@ def before_snapshot(context: JobContext, pve: PveGuest) -> None:
     _check_fuse(context, pve, conf)
     for storage in snapshot.storages_of(guest, conf):
         if (room := storage_room.read(context, pve, storage)) is not None:
-            setup = StorageSetup.of(options.get(storage, {"storage": storage}))
-            claim = setup.snapshot_claim(guest.kind, snapshot.disks_of(guest, conf))
+            row = options.get(storage, {"storage": storage})
+            by_zfs = zfs.snapshot_claims([row]) if guest.kind == "qemu" else {}
+            claim = StorageSetup.of(row).snapshot_claim(guest.kind, snapshot.disks_of(guest, conf), by_zfs)
             _require_room(storage, room, protection.snapshot_reserve(room.total) + claim, "a snapshot")
     for pool in thin_pool.pools_of(pve.api, guest):
         if shortage := storage_room.snapshot_shortage(pve, guest, pool):

@@ -142,6 +142,7 @@ class Workflow:
             discarded_seconds=facts.discarded_seconds if facts.rolled_back else None,
             found=facts.state_before,
             left_in=guest_state.left_in(context),
+            pending_changes=facts.pending_changes,
             strays=facts.strays,
             removed=facts.removed_snapshots,
             lock_left=facts.lock_left,

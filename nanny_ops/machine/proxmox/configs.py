@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from nanny_ops.errors import ProxmoxError, ProxmoxForbidden, ProxmoxGone
-from nanny_ops.machine.proxmox import facts, guest
+from nanny_ops.machine.proxmox import facts, guest, pending
 from nanny_ops.machine.proxmox.data_quality import Quality, of_error
 from nanny_ops.machine.proxmox.pmxcfs import Pmxcfs, Stamp
 from nanny_ops.machine.proxmox.sections import Get
@@ -117,9 +117,12 @@ class Configs:
         config = files.read(node, kind, vmid)
         # The section of a VM's snapshot has a key "name" too, which is the name of the VM.
         entries: Sequence[Entry] = [{**section, "name": name} for name, section in config.snapshots.items()]
+        current = facts.relevant(kind, config.current)
+        if config.pending:
+            current["pending_changes"] = pending.of_section(config.pending)
         self._known[kind, vmid] = CachedConfig(
             stamp,
-            msgspec.json.encode(facts.relevant(kind, config.current)),
+            msgspec.json.encode(current),
             msgspec.json.encode(guest.snapshots(entries)),
             Quality("ok", wall, "pmxcfs"),
         )

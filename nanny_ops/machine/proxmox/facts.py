@@ -176,6 +176,7 @@ def _configured(config: Entry) -> dict[str, Any]:
         "tags": tags(str(config.get("tags") or "")),
         "onboot": _is_set(config.get("onboot")),
         "description": str(config.get("description") or "")[:_DESCRIPTION],
+        **({"pending_changes": config["pending_changes"]} if "pending_changes" in config else {}),
     }
 
 

@@ -8,12 +8,13 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
-from math import inf
+from math import ceil, inf
 from typing import Any
 
 from nanny_ops.errors import GuestAgentForbids, GuestAgentOff, GuestAgentSilent, GuestStopped, ProxmoxError
 from nanny_ops.machine.proxmox import cluster, guest, node, usage, zfs
 from nanny_ops.machine.proxmox.permissions import Permissions
+from nanny_ops.machine.proxmox.row import with_fields
 from nanny_ops.protocol.pve.guest import is_agent_enabled
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.pve_access import privilege_names
@@ -113,7 +114,12 @@ def _storages(get: Get, subject: Subject) -> dict[str, Any]:
 
 
 def _zfs_snapshots(get: Get, subject: Subject) -> dict[str, Any]:
-    return {"zfs_snapshot_series": zfs.series_by_guest(get("storage") or [], subject.now())}
+    storages = get("storage") or []
+    found: dict[str, Any] = {"zfs_snapshot_series": zfs.series_by_guest(storages, subject.now())}
+    if claims := zfs.snapshot_claims(storages):
+        # In whole GiB, so that the node's report does not change with each reading.
+        found["zfs_snapshot_claims"] = {volume: ceil(size / 2**30) * 2**30 for volume, size in claims.items()}
+    return found
 
 
 def _replication(get: Get, subject: Subject) -> dict[str, Any]:
@@ -166,11 +172,23 @@ def _agent(get: Get, subject: Subject) -> dict[str, Any]:
         return {"guest_agent": guest.agent_off(error.message)}
     except (GuestAgentOff, GuestAgentForbids, GuestStopped) as error:
         return {"guest_agent": guest.agent_off(error.message)}
+    if "error" in osinfo and _is_frozen(get, subject):
+        raise ProxmoxError(f"The file systems of VM {subject.vmid} are frozen, so its guest agent tells nothing.")
     hostname = get(f"{subject.path}/agent/get-host-name")["result"]
     filesystems = get(f"{subject.path}/agent/get-fsinfo")["result"]
     interfaces = get(f"{subject.path}/agent/network-get-interfaces")["result"]
+    if not isinstance(interfaces, list):  # the agent's error comes in place of a result
+        interfaces = []
     guest_agent = guest.agent(osinfo, hostname, filesystems if isinstance(filesystems, list) else [])
     return {"guest_agent": guest_agent, "addresses": guest.addresses(interfaces, subject.conf)}
+
+
+def _is_frozen(get: Get, subject: Subject) -> bool:
+    """Return whether a freeze has disabled ``get-osinfo``; ``fsfreeze-status`` is a POST, which no reading sends."""
+    commands = with_fields(get(f"{subject.path}/agent/info")["result"].get("supported_commands"), "name")
+    enabled = {command["name"] for command in commands if command.get("enabled")}
+    has_thawed_since = "guest-get-osinfo" in enabled
+    return has_thawed_since or ("guest-fsfreeze-thaw" in enabled and "guest-fsfreeze-freeze" not in enabled)
 
 
 AUDIT = ("Sys.Audit",)

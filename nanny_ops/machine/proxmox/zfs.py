@@ -6,12 +6,13 @@ ZFS rolls back only to its newest snapshot. Tools such as sanoid make snapshots 
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
 from nanny_ops.errors import MachineError, ProxmoxError
 from nanny_ops.machine.run import run
-from nanny_ops.protocol.pve.protection import MAX_SERIES
+from nanny_ops.protocol.pve.protection import MAX_SERIES, StorageSetup
 from nanny_ops.protocol.snapshot import PREFIX
 
 #: Seconds for a listing, and its bytes, which are enough for 300,000 snapshots.
@@ -57,20 +58,41 @@ def is_held(dataset: str, name: str) -> bool:
     return any(found == name and int(holds) > 0 for _, found, holds in _list(dataset, "userrefs", 1))
 
 
+def snapshot_claims(storages: Iterable[Mapping[str, Any]]) -> dict[str, int]:
+    """Return the bytes that a snapshot would reserve, for each volume of thick storages that ZFS can list.
+
+    A thick volume keeps room to overwrite all of itself. What it has written since its last snapshot passes to the new
+    one, and is reserved again.
+    """
+    claims = {}
+    for row in storages:
+        if not pool_of(row) or row.get("disable") or not StorageSetup.of(row).thick:
+            continue
+        with suppress(ProxmoxError):  # its volumes then count with their full size
+            output = _zfs_list(pool_of(row), "-t", "volume", "-o", "name,written,refreservation", "-d", "1")
+            for name, written, reserved in re.findall(r"([^/\n]+)\t(\d+)\t(\d+)$", output, re.MULTILINE):
+                claims[f"{row['storage']}:{name}"] = min(int(written), int(reserved))
+    return claims
+
+
 def _list(dataset: str, column: str, depth: int) -> list[tuple[str, str, str]]:
     """Return dataset, name and one numeric property of each snapshot, oldest first. Raises ProxmoxError."""
-    argv = ["zfs", "list", "-H", "-p", "-t", "snapshot", "-o", f"name,{column}", "-s", "createtxg", "-d", str(depth)]
+    output = _zfs_list(dataset, "-t", "snapshot", "-o", f"name,{column}", "-s", "createtxg", "-d", str(depth))
+    return re.findall(r"^([^@\n]+)@(.+)\t(\d+)$", output, re.MULTILINE)
+
+
+def _zfs_list(dataset: str, *options: str) -> str:
     failure = f"The ZFS snapshots of {dataset} cannot be listed"
     try:
-        result = run([*argv, dataset], timeout=SECONDS, cap=MAX_OUTPUT)
+        result = run(["zfs", "list", "-H", "-p", *options, dataset], timeout=SECONDS, cap=MAX_OUTPUT)
     except MachineError as error:
         raise ProxmoxError(f"{failure}: {error.message}") from error
     said = result.stderr.decode("utf-8", "replace").strip()[:200]
     if said.endswith("dataset does not exist"):  # a storage of the cluster whose pool only other nodes have
-        return []
+        return ""
     if result.exit_code != 0 or result.stdout_truncated:
         raise ProxmoxError(f"{failure}: {said or 'there are too many, or zfs takes too long'}.")
-    return re.findall(r"^([^@\n]+)@(.+)\t(\d+)$", result.stdout.decode("utf-8", "replace"), re.MULTILINE)
+    return result.stdout.decode("utf-8", "replace")
 
 
 def newer_than(dataset: str, name: str) -> list[str]:

@@ -147,7 +147,7 @@ class ScriptRun:
     def _not_run(self, call: Call, problem: Problem) -> RunResult:
         if problem.outcome not in UNREACHABLE:
             self._clean_up(call)
-        return RunResult(problem.outcome, problem.reason)
+        return RunResult(problem.outcome, problem.reason, end=problem.end)
 
     def resume(self, call: Call, *, prefix: str = "") -> RunResult | None:
         """Attach to a script that another process started and wait for its end; None if it is gone."""

@@ -14,6 +14,7 @@ from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.system.shebang import Interpreter
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 
 Run = Callable[..., ProcessResult]
@@ -53,6 +54,8 @@ class Problem:
     reason: str
     #: Whether the call that met it has started no script.
     not_run: bool = False
+    #: The end of a job that meets it before its script, if the outcome does not tell.
+    end: StepEnd | None = None
 
 
 class RunState(StrEnum):

@@ -49,6 +49,8 @@ class StepEnd(StrEnum):
     NOTHING_TO_DO = "nothing_to_do"
     #: The guest has turned out to be an appliance, which its package manager does not keep current.
     APPLIANCE = "appliance"
+    #: The settings of the VM's guest agent, or SELinux, forbid it to install updates.
+    AGENT_RESTRICTED = "agent_restricted"
     #: Any other failure before the first change, such as that of a pre hook, of a rehearsal or of a dry run.
     FAILED_UNCHANGED = "failed_unchanged"
 
@@ -157,6 +159,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.NEXT_BOOT_UNREAD: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NOTHING_TO_DO: Row(Change.NOTHING, Next.GO_ON),
     StepEnd.APPLIANCE: Row(Change.NOTHING, Next.SKIP),
+    StepEnd.AGENT_RESTRICTED: Row(Change.NOTHING, Next.SKIP),
     # This one needs no snapshot either, but waiting does not mend it, and it may speak against the updates.
     StepEnd.FAILED_UNCHANGED: Row(Change.NOTHING, Next.FAIL),
     # Only firm evidence rolls back, since a rollback discards what the guest has written since its snapshot.

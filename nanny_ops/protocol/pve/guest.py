@@ -7,6 +7,7 @@ from typing import Annotated
 from annotated_types import MaxLen
 
 from nanny_ops.protocol.pve.measure import Amount, Count, Moment, Name, Text, Word
+from nanny_ops.protocol.pve.pending_changes import PendingChanges
 
 _AGENT_ON = re.compile(r"(?:enabled=)?1\b|.*\benabled=1\b")
 
@@ -110,6 +111,8 @@ class GuestFacts:
     replication: Annotated[list[Replication], MaxLen(64)] | None = None
     backup: Backup | None = None
     guest_agent: GuestAgent | None = None
+    #: The settings that wait for its next start; null also if there are none. They are read only from its file.
+    pending_changes: PendingChanges | None = None
     last_tasks: GuestTasks | None = None
     #: Of a VM: the UUID in its option ``smbios1``, and the time of creation in its option ``meta``.
     uuid: Word | None = None

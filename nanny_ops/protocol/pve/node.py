@@ -85,5 +85,7 @@ class NodeFacts:
     vzdump_tmpdir: bool | None = None
     #: By VMID, the patterns of the ZFS snapshots that other tools keep making of a guest's disks.
     zfs_snapshot_series: dict[str, list[Word]] | None = None
+    #: By volume of thick ZFS, such as ``tank:vm-101-disk-0``, the bytes that its next snapshot would reserve.
+    zfs_snapshot_claims: dict[str, Amount] | None = None
     #: The pools of its LVM-thin storages, with their metadata; null also if it has no such storage.
     thin_pools: Annotated[list[ThinPool], MaxLen(1024)] | None = None

@@ -27,6 +27,8 @@ _ZFS = frozenset({"zfspool", "zfs"})
 _PREALLOCATED = frozenset({"lvm", "iscsi", "iscsidirect"})
 #: A container's mount point into which packages are downloaded or installed.
 _SYSTEM_MOUNT = re.compile(r",mp=/(?:usr|var|var/cache|var/lib)/?(?:,|$)")
+#: The volume of a linked clone begins with its base.
+_BASE = re.compile(r":.*/")
 _VM_DISK = re.compile(r"(?:scsi|virtio|sata|ide)\d+")
 #: File systems on which vzdump puts its temporary copy beside the archive; on others it uses /var/tmp.
 _TAKES_COPY = frozenset({"ext3", "ext4", "xfs", "reiserfs", "nfs", "nfs4"})
@@ -59,9 +61,15 @@ class StorageSetup:
         """Return whether it allows a rollback only to the newest snapshot."""
         return self.type in _ZFS or self.volume_chain
 
-    def snapshot_claim(self, guest_kind: str, disks: Iterable[str]) -> int:
-        """Return the bytes that a snapshot of a guest's disks may claim here at once."""
-        return self._size(disks) if self.thick and guest_kind == "qemu" else 0
+    def snapshot_claim(self, guest_kind: str, disks: Iterable[str], by_zfs: Mapping[str, int]) -> int:
+        """Return the bytes that a snapshot of a guest's disks may claim here at once.
+
+        A disk counts with its full size, unless ZFS has told the claim of its volume.
+        """
+        if not self.thick or guest_kind != "qemu":
+            return 0
+        own = [disk for disk in disks if disk.startswith(f"{self.name}:")]
+        return sum(by_zfs.get(_BASE.sub(":", disk.partition(",")[0]), disk_size(disk)) for disk in own)
 
     def room_for_patch(self, guest_kind: str, total: int, *, is_written: bool, has_snapshot: bool) -> int:
         """Return the free bytes below which a guest with a disk on this storage of ``total`` bytes is not patched.

@@ -13,9 +13,11 @@ from nanny_ops.control.fleet.store.inventory_store import chunks
 #: Keys in the body of a patch status: the kind of appliance that a job has found, and whether the last whole check was
 #: made by a script that its order named.
 APPLIANCE, NAMED_SCRIPT = "appliance", "named_script"
+#: Another such key: why a job has found the guest agent restricted, with the steps that end that.
+RESTRICTION = "agent_restriction"
 #: The keys that are read of a guest's body, and of the body of its patch status.
 REPORTED = ("guest_agent", "agent", "has_entrypoint")
-CHECKED = ("system", APPLIANCE, NAMED_SCRIPT)
+CHECKED = ("system", APPLIANCE, NAMED_SCRIPT, RESTRICTION)
 
 
 class Evidence(NamedTuple):

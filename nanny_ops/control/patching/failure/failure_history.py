@@ -209,7 +209,7 @@ def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Se
     """Rank changes of a failed patch; ``looks`` are later orders that have checked its target."""
     reports = _reports(tx, patch, looks)
     named = next((report.suspects for report in reports if report.suspects), [])
-    if image.was_own_fault(reports[-1]) or updater.was_outage(reports[-1]):
+    if image.was_own_fault(reports[-1]) or updater.was_outage(reports[-1]) or reports[-1].suspected_changes:
         changes = []
     versions = [(change.name, change.version) for change in changes]
     return suspect_ranking.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))

@@ -44,6 +44,7 @@ def read_both_ways(root: Path, case: dict[str, Any]) -> list[dict[str, Any]]:
     for folder in (str(root), ""):
         reports += [guest for guest in Reader(api, folder).read(order()).values[kind] if guest["vmid"] == vmid]
         assert (f"{path}/snapshot" in api.take_asked()) == (not folder)
+    reports[0].pop("pending_changes", None)  # only the file has them
     return reports
 
 

@@ -38,6 +38,8 @@ AGENT_FIELDS = {
     "watch": None,
     "unreadable": None,
     "appliance": "",
+    "pending_changes": [],
+    "applied_changes": [],
     "evidence": [],
     "suspects": [],
     "cautions": [],
