@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple, get_args
 
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.text.duration import in_words
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import spelled_out
@@ -258,6 +259,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "The failed removal of a snapshot has left the guest locked, so it can neither start nor be backed up.",
         "Run the command that the reason names.",
     ),
+    "pending_discarded": Code(
+        "warning",
+        "with pending changes discarded",
+        "The rollback has discarded its pending changes in Proxmox VE.",
+        "Make those changes again that you still want.",
+    ),
     "clone_left": Code(
         "warning",
         "with a clone left",
@@ -340,10 +347,14 @@ class Breakage:
     why: str = ""
     #: Further packages with the same reason.
     alike: list[str] = field(default_factory=list)
+    #: The pending changes that its reboot has applied; with any, no package is suspected.
+    changes: list[str] = field(default_factory=list)
 
     @property
     def suspect(self) -> str:
         """Return the sentence about the suspect; empty if there is none."""
+        if self.changes:
+            return f"Suspect: the pending changes that its reboot has applied ({pending_changes.listed(self.changes)})."
         name = f"{spelled_out(self.package)} {short(self.version)}".strip()
         certainty = CERTAINTY.get(self.why, "a guess")
         alike = f" As likely: {first_of(self.alike, NAMED)}." if self.alike else ""

@@ -41,6 +41,8 @@ def of(run: Run, target: Target, order: StoredOrder) -> Ending:
         return Ending(StepEnd.DONE, order.outcome, order.reason)
     if own.end is StepEnd.AGENT_SILENT:  # the reboot itself may have succeeded
         return Ending(own.end, Outcome.NO_GUEST_AGENT, order.reason)
+    if own.end is StepEnd.AGENT_RESTRICTED and target.step != "patch":  # it was not so before the patch
+        own = Ending(StepEnd.FAILED, own.outcome, own.reason)
     if order.kind == "rollback":
         return _of_rollback(run, target, order, own)
     if target.step == "probe":
