@@ -4,6 +4,8 @@ An updater is the ``update`` of a guest from community-scripts, or an executable
 in the guest. An order can only ask for them or leave them out; it has no field for code, a path or an address.
 """
 
+import hashlib
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
@@ -16,8 +18,8 @@ Sentence = Annotated[str, MaxLen(1024)]
 
 #: Maximum number of updaters of a guest, and of version files of one.
 MAX_UPDATERS = 32
-#: The kinds of updaters.
-COMMUNITY, OWN = "community-scripts", "own"
+#: The kinds of updaters; the last is an ``update`` whose text is not understood, and which is never run.
+COMMUNITY, OWN, UNKNOWN_KIND = "community-scripts", "own", "unknown"
 #: The folder of the owner's updaters in a guest.
 FOLDER = "/etc/nanny-ops/update.d"
 #: Marks an application among the names of packages, as in a hold on ``app:homepage``.
@@ -55,6 +57,10 @@ TROUBLE = frozenset(
     {"no_snapshot", "download_failed", "rate_limit", "refused", "question", "timeout", "failed", "unchanged"}
     | {"unfit", "unchecked", "interrupted"}
 )
+#: Those of them that come again in each patch until somebody acts.
+_LASTING = frozenset({"no_snapshot", "refused", "question", "failed", "unchanged", "unfit"})
+#: What a program adds to the tag of its release: metadata after a plus, or the hash of a commit.
+_BUILD = re.compile(r"\+.*|-g?(?=\d*[a-f])[\da-f]{7,40}$")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,7 +77,7 @@ class Updater:
 
     #: In lower case: that of its script ``ct/NAME.sh``, or of the owner's executable.
     name: Word
-    #: ``community-scripts`` or ``own``.
+    #: ``community-scripts``, ``own`` or ``unknown``.
     kind: Word = OWN
     #: The installed version; empty if the guest does not tell it.
     version: Word = ""
@@ -81,6 +87,8 @@ class Updater:
     version_files: Annotated[list[VersionFile], MaxLen(MAX_UPDATERS)] = field(default_factory=list)
     #: Why it cannot run, or why its version could not be read; else empty.
     problem: Sentence = ""
+    #: The package that is the application, if a repository keeps it up to date.
+    package: Word = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,6 +104,20 @@ class UpdaterResult:
     version: Word = ""
     #: Whether the updater was started. It may then have changed the guest, whatever the version says.
     has_run: bool = False
+    #: Whether an earlier patch has reported the same obstacle.
+    is_repeated: bool = False
+
+    @property
+    def needs_attention(self) -> bool:
+        """Return whether an admin has to look at it, and has not been told so."""
+        return self.why in TROUBLE and not self.is_repeated
+
+    def obstacle_id(self) -> str:
+        """Return a hash by which a lasting obstacle is known again, whatever numbers it quotes; else nothing."""
+        if self.why not in _LASTING:
+            return ""
+        words = re.sub(r"\S*\d\S*", "", self.reason)
+        return hashlib.sha256(f"{self.name} {self.why} {words}".encode()).hexdigest()[:16]
 
     def headline(self) -> str:
         """Return the name with the versions that are known, such as ``homepage 1.2 to 1.3``."""
@@ -137,6 +159,8 @@ class UpdaterPlan:
     allowed: list[str] = field(default_factory=list)
     #: The applications of which the control plane knows a newer version.
     wanted: list[str] = field(default_factory=list)
+    #: The obstacles that earlier patches have reported, by :meth:`UpdaterResult.obstacle_id`.
+    told: list[str] = field(default_factory=list)
     #: The agent fills these in from the order: whether it applies ``run_updaters``, the patterns of applications
     #: among its exclusions, and ``accept_outside_data``.
     run: bool = False
@@ -167,7 +191,8 @@ class UpdaterPlan:
 
 def is_same_version(one: str, other: str) -> bool:
     """Return whether two versions of an application are the same; a tag has a ``v`` that a version file lacks."""
-    return one.lower().removeprefix("v") == other.lower().removeprefix("v")
+    one, other = one.lower().removeprefix("v"), other.lower().removeprefix("v")
+    return one in (other, _BUILD.sub("", other)) or other == _BUILD.sub("", one)
 
 
 def as_package(name: str) -> str:

@@ -118,6 +118,8 @@ class Assessment(NamedTuple):
         """Return its state by packages, images and applications; those that nobody has asked for do not count."""
         if self.package_state == "up_to_date" and any(item.state == "pending" for item in self.applications):
             return "pending"
+        if self.package_state == "up_to_date" and not all(item.is_understood for item in self.applications):
+            return "pending" if self.images and self.images.pending else "unknown"
         if self.package_state != "up_to_date" or (images := self.images) is None:
             return self.package_state
         return "pending" if images.pending else "unknown" if images.unknown else "up_to_date"
@@ -297,6 +299,7 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
+    reason = " ".join([reason, *(item.reason for item in kept.application_statuses if not item.is_understood)]).strip()
     if exclusion is not None:
         reason = f"It {exclusion.describe()}. {reason}".strip()
     has_old_qemu = old_qemu.runs(known.tx, kept)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.agents import policies
@@ -16,11 +16,13 @@ from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.agents.feature import UPDATERS
 from nanny_ops.protocol.agents.policy import how_to_allow_feature
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import PatchReport, Suspect
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.updater import LeftApplication, UpdaterPlan, as_package, is_same_version
 
 #: The version of a suspect whose updater has broken its guest before any new version was known.
 UNKNOWN_VERSION = "(next version)"
+#: How long a suspect is held whose successor only its updater could find: two weeks, less the length of a night.
+RETRY_AFTER = timedelta(days=14) - timedelta(hours=12)
 #: The ends of an updater that say nothing against the release.
 _NOT_THE_RELEASE = frozenset({"download_failed", "rate_limit", "refused", "interrupted"})
 
@@ -51,15 +53,17 @@ def with_plan(
 
 def plan_of(status: Upkeep | None, now: datetime) -> UpdaterPlan:
     """Return the plan that starts no updater which is known to have no work; some change the guest even then."""
-    left, wanted = [], []
+    left, wanted, told = [], [], []
     for item in application_status.of(status):
+        if obstacle_id := item.told_obstacle():
+            told.append(obstacle_id)
         if item.is_known_current(now):
             left.append(LeftApplication(name=item.updater.name, why="current"))
-        elif item.status.state == "with_packages":
+        elif item.status.state == "with_packages" and not item.has_work:
             left.append(LeftApplication(name=item.updater.name, why="only_packages"))
         elif item.status.state == "pending":
             wanted.append(item.updater.name)
-    return UpdaterPlan(left=left, wanted=wanted)
+    return UpdaterPlan(left=left, wanted=wanted, told=told)
 
 
 def summary(order: StoredOrder, report: PatchReport | None) -> dict[str, Any]:
@@ -92,10 +96,10 @@ def changes(report: PatchReport, status: Upkeep | None) -> list[PackageChange]:
             continue
         version, known = result.version, newest.get(result.name)
         if version in ("", result.old_version):
-            # Without a new version it counts only if the failure lies in the application itself.
-            if Suspect(name=as_package(result.name), why="updater") not in report.suspects:
+            is_suspect = any(one.name == as_package(result.name) for one in report.suspects)
+            if not is_suspect and result.why != "unproven":
                 continue
-            version = known.newest if known and known.state == "pending" else UNKNOWN_VERSION
+            version = known.newest if is_suspect and known and known.state == "pending" else UNKNOWN_VERSION
         elif known and known.newest and is_same_version(version, known.newest):
             version = known.newest  # a held release is looked up in that spelling
         found.append(PackageChange(name=as_package(result.name), version=version, old_version=result.old_version))
@@ -116,4 +120,4 @@ def offered(status: Upkeep | None) -> set[tuple[str, str]]:
 
 def pending(status: Upkeep | None) -> set[str]:
     """Return the applications of a guest that may have a newer version, by their names among packages."""
-    return {as_package(item.updater.name) for item in application_status.of(status) if item.status.may_have_update}
+    return {as_package(item.updater.name) for item in application_status.of(status) if item.has_work}

@@ -15,10 +15,14 @@ HOW_TO_ASK = "The setting application_checks lets the control plane look for new
 def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
     """Yield one item for the old applications, and one for those that may be old, lest they pass as up to date."""
     found = [(row, item) for row in rows if row for item in row.applications]
+    for row, item in found:
+        if not item.is_understood:
+            yield ReportItem(name=f"The updater of {row.name} is not understood", advice=item.reason)
+    found = [(row, item) for row, item in found if item.is_understood]
     if old := [_named(row, item) for row, item in found if item.state == "pending"]:
         name = f"{counted(len(old), 'application')} not updated: {first_of(old, NAMED)}"
         yield ReportItem(name=name, advice=HOW_TO_UPDATE)
-    if unknown := [(row, item) for row, item in found if item.state in ("unknown", "unchecked")]:
+    if unknown := [(row, item) for row, item in found if item.state in ("unknown", "unchecked") and not item.obstacle]:
         names = first_of([_named(row, item) for row, item in unknown], NAMED)
         advice = HOW_TO_ASK if any(item.state == "unchecked" for _, item in unknown) else HOW_TO_UPDATE
         yield ReportItem(name=f"{counted(len(unknown), 'application')} not checked for updates: {names}", advice=advice)

@@ -73,7 +73,9 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
     named = {
         "applications": [item.headline() for item in report.updater_results if not item.why],
         "applications_left": [
-            item.describe(rolled_back=False) for item in report.updater_results if item.why in _QUIET
+            item.describe(rolled_back=False)
+            for item in report.updater_results
+            if item.why in _QUIET or item.is_repeated
         ],
         "images": _images(report, ""),
         "image_versions": sorted({item.headline() for item in new}) if any(item.change() for item in new) else [],

@@ -39,8 +39,9 @@ def forecast(
     plan = replace(plan, held=list(excluded), accepted=list(accepted))
     for item in application_status.of(status):
         known = item.status
-        if known.may_have_update:
-            why = plan.why_left(known.name, has_snapshot=has_snapshot)
+        why = plan.why_left(known.name, has_snapshot=has_snapshot) if known.is_understood else "unfit"
+        # An application that is a package lacks nothing if its updater is left.
+        if known.may_have_update or (item.has_work and not why):
             newest = known.newest if known.state == "pending" else ""
             yield PlannedApplication(name=known.name, version=known.version, newest=newest, why=why)
 

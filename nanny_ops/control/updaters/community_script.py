@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 #: The code host that each function of their library asks.
 HOSTS = {"gh": "github.com", "codeberg": "codeberg.org"}
-_FUNCTION = re.compile(r"^(?:function +)?update_script *\(\) *\{\n(.*?)^\}", re.MULTILINE | re.DOTALL)
+_FUNCTION = re.compile(r"^(?:function +)?(update_\w+) *\(\) *\{\n(.*?)^\}", re.MULTILINE | re.DOTALL)
 _CALL = re.compile(r"check_for_(gh|codeberg)_release((?: +\"[^\"\n]*\")+)(.*)")
 _CHECKED_BLOCK = re.compile(r"^  if check_for_.*?^  fi$", re.MULTILINE | re.DOTALL)
 _REPOSITORY = re.compile(r"[A-Za-z0-9][\w-]*/[\w-][\w.-]*", re.ASCII)
@@ -46,10 +46,8 @@ class Reading:
 def read(name: str, text: str) -> Reading:
     """Return where the script of an application looks for its versions."""
     text = text.replace("\r\n", "\n")
-    function = _FUNCTION.search(text)
-    if function is None:
-        return Reading()
-    lines = _statements(function[1])
+    body = _update_code(text)
+    lines = _statements(body)
     if _only_upgrades(lines):
         return Reading(only_packages=True)
     calls = [line for line in lines if "check_for_" in line]
@@ -58,7 +56,7 @@ def read(name: str, text: str) -> Reading:
         return Reading()
     own = [source for source in sources if _is_named(source, name)]
     # Under another name it may be an add-on, such as a web interface; the application then has work of its own.
-    if not own and len(calls) == 1 and not _work(_statements(_CHECKED_BLOCK.sub("", function[1]))):
+    if not own and len(calls) == 1 and not _work(_statements(_CHECKED_BLOCK.sub("", body))):
         own = sources
     if not own:
         return Reading()
@@ -71,6 +69,15 @@ def plain_version(tag: str) -> str:
     if not _VERSION.fullmatch(tag):
         return ""
     return re.sub(r"^v(?=\d)", "", tag)
+
+
+def _update_code(text: str) -> str:
+    """Return the function that updates. Where each system has its own, a reading must hold for all of them."""
+    functions: dict[str, str] = dict(_FUNCTION.findall(text))
+    main = functions.pop("update_script", "")
+    if not functions:
+        return main
+    return re.sub(r"^ *run_os_update$", lambda _: "".join(functions.values()), main, count=1, flags=re.MULTILINE)
 
 
 def _statements(text: str) -> list[str]:

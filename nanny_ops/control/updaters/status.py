@@ -12,7 +12,7 @@ from nanny_ops.control.updaters.code_host import Answer
 from nanny_ops.control.updaters.community_script import plain_version
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH, stamp
-from nanny_ops.protocol.updater import COMMUNITY, FOLDER, Updater, is_same_version
+from nanny_ops.protocol.updater import COMMUNITY, FOLDER, TROUBLE, Updater, UpdaterResult, is_same_version
 from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: The time after which a code host is asked again.
@@ -32,6 +32,22 @@ class Application:
     due_at: datetime = EPOCH
     #: What follows from both; lists read only this.
     status: ApplicationStatus
+    #: The lasting obstacle that a patch has reported, and the newest version that was known then.
+    told: UpdaterResult | None = None
+    told_of: str = ""
+
+    @property
+    def has_work(self) -> bool:
+        """Return whether its updater may change something; that of a package may also tend drivers and repositories."""
+        if self.status.state == "with_packages":
+            return self.answer is None or not self.answer.only_packages
+        return self.status.may_have_update
+
+    def told_obstacle(self) -> str:
+        """Return the id of the obstacle that needs no second warning; a further release that it keeps away does."""
+        if self.told is None or (self.told_of and self.status.newest not in ("", self.told_of)):
+            return ""
+        return self.told.obstacle_id()
 
     def is_known_current(self, now: datetime) -> bool:
         """Return whether its updater would find nothing to do; an owner's program is asked by the job itself."""
@@ -39,7 +55,8 @@ class Application:
 
     def answered(self, answer: Answer | None, now: datetime) -> "Application":
         """Return it with a new answer of the code host."""
-        return replace(self, answer=answer, answered_at=now, status=_status(self.updater, answer, self.status, now))
+        status = _status(self.updater, answer, self.status, now)
+        return _with_obstacle(replace(self, answer=answer, answered_at=now, status=status))
 
 
 def of(status: Upkeep | None) -> list[Application]:
@@ -67,7 +84,29 @@ def remember(status: Upkeep, report: PatchReport, now: datetime) -> Upkeep:
             found.append(Application(updater=updater, status=_status(updater, None, None, now)))
         else:
             found.append(replace(old, updater=updater, status=_status(updater, old.answer, old.status, now)))
+    # The report of a rollback is about the failure, so an obstacle does not count as told by it.
+    results = {} if report.rolled_back else {result.name: result for result in report.updater_results}
+    found = [_with_obstacle(_after_turn(item, results.get(item.updater.name))) for item in found]
     return replace(status, applications=to_stored(found))
+
+
+def _after_turn(item: Application, result: UpdaterResult | None) -> Application:
+    """Keep a lasting obstacle until the updater gets through; a hold or an outage in between says nothing."""
+    if result is None:
+        return item
+    if result.obstacle_id():
+        return replace(item, told=result, told_of=item.status.newest)
+    if result.has_run and result.why not in TROUBLE:
+        return replace(item, told=None, told_of="")
+    return item
+
+
+def _with_obstacle(item: Application) -> Application:
+    """Show the obstacle in the status, and forget it once the application is up to date by other means."""
+    if item.told is None or not item.has_work:
+        return replace(item, told=None, told_of="")
+    status = replace(item.status, obstacle=item.told.why, reason=item.told.reason or item.status.reason)
+    return replace(item, status=status, told_of=item.told_of or status.newest)
 
 
 def _status(
@@ -93,6 +132,8 @@ def _of_own(found: ApplicationStatus, updater: Updater) -> ApplicationStatus:
 
 
 def _of_community(found: ApplicationStatus, updater: Updater, answer: Answer | None) -> ApplicationStatus:
+    if updater.package:
+        return replace(found, state="with_packages")
     if answer is None:
         return replace(found, state="unchecked")
     if answer.only_packages:

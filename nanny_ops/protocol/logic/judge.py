@@ -26,7 +26,6 @@ from nanny_ops.protocol.patch_report import (
     restored,
 )
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported
-from nanny_ops.protocol.updater import TROUBLE
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
 #: Characters of a detail, and names of a reason, that a verdict keeps; the order has the rest.
@@ -409,7 +408,7 @@ def _beside_packages(patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("images_left", f"{'; '.join(causes)}.", (item.image for item in images))
     elif patch.images_obstacle:
         yield _reason("images_left", patch.images_obstacle)
-    if failed := [item for item in report.updater_results if item.why in TROUBLE]:
+    if failed := [item for item in report.updater_results if item.needs_attention]:
         details = " ".join(f"{item.headline()}: {item.cause()}" for item in failed)
         yield _reason("application_not_updated", details, (item.name for item in failed))
     elif patch.updaters_obstacle:

@@ -3,8 +3,10 @@
 from dataclasses import dataclass
 from typing import Literal
 
-#: ``with_packages``: its updater only upgrades packages. ``unknown``: only its updater could tell a newer version.
-#: ``unchecked``: its code host has not been asked.
+from nanny_ops.protocol.updater import UNKNOWN_KIND, WHY_NOT_UPDATED
+
+#: ``with_packages``: it is a package, or its updater only upgrades packages. ``unknown``: only its updater could tell a
+#: newer version. ``unchecked``: its code host has not been asked.
 ApplicationState = Literal["pending", "unknown", "unchecked", "up_to_date", "with_packages"]
 
 
@@ -13,7 +15,7 @@ class ApplicationStatus:
     """An application by the last check of its guest; a version is empty if it is unknown."""
 
     name: str
-    #: ``community-scripts`` or ``own``.
+    #: ``community-scripts``, ``own``, or ``unknown`` for an ``update`` that is not understood.
     kind: str
     state: ApplicationState
     version: str = ""
@@ -22,6 +24,13 @@ class ApplicationStatus:
     first_seen_at: str | None = None
     #: Why the newest version is unknown, or why the updater cannot run.
     reason: str = ""
+    #: The result of its updater, such as ``refused``, if patches cannot update it; ``reason`` has the details.
+    obstacle: str = ""
+
+    @property
+    def is_understood(self) -> bool:
+        """Return whether it is known which application its updater serves."""
+        return self.kind != UNKNOWN_KIND
 
     @property
     def may_have_update(self) -> bool:
@@ -35,8 +44,13 @@ class ApplicationStatus:
 
     def describe(self) -> str:
         """Return its name and version, and in brackets what is known of a newer one."""
-        if self.state == "pending":
-            return f"{self.label} ({self.newest} is out)"
+        if not self.is_understood:
+            return f"{self.label} (not understood)"
+        notes = [f"{self.newest} is out"] if self.state == "pending" else []
+        if self.obstacle:
+            notes.append(WHY_NOT_UPDATED.get(self.obstacle, self.obstacle))
+        if notes:
+            return f"{self.label} ({'; '.join(notes)})"
         if self.may_have_update:
             return f"{self.label} (newest version unknown)"
         return self.label

@@ -9,7 +9,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.updater import TROUBLE
+from nanny_ops.protocol.updater import UNKNOWN_KIND
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict
 
 #: Packages, services and files that a line names.
@@ -125,17 +125,19 @@ def _applications_left(order: PatchOperation) -> list[str]:
     """Return a line for each application that was not updated, unless the verdict names it."""
     report = order.report or PatchReport()
     if report.updater_results:
-        quiet = [item for item in report.updater_results if item.why and item.why not in TROUBLE]
+        quiet = [item for item in report.updater_results if item.why and not item.needs_attention]
         return [item.describe(rolled_back=False) for item in quiet]
     if order.verdict and order.verdict.reason("application_not_updated"):
         return []
     if order.run_updaters and report.updaters == []:
         return ["The guest has no updater."]
-    labels = [f"{item.name} {item.version}".rstrip() for item in report.updaters or ()]
+    unknown = [item.problem for item in report.updaters or () if item.kind == UNKNOWN_KIND]
+    others = [item for item in report.updaters or () if item.kind != UNKNOWN_KIND and not item.package]
+    labels = [f"{item.name} {item.version}".rstrip() for item in others]
     how = "A patch with --updaters runs its updater."
     if order.run_updaters:
         how = "Its updater was not started." if order.mode == "apply" else "A dry run starts no updater."
-    return [f"Not a package: {first_of(labels, NAMED)}. {how}"] if labels else []
+    return [f"Not a package: {first_of(labels, NAMED)}. {how}", *unknown] if labels else unknown
 
 
 def _has_untried_images(order: PatchOperation) -> bool:

@@ -22,9 +22,11 @@ Release = Literal[
     "disabled",
     "question",
 ]
+#: How ``update`` names its script: by the whole address, as until August 2026, by variables, or in no readable way.
+Form = Literal["address", "variables", "unknown"]
 NOTES = "Buy milk."
 _FOLDER = Path(__file__).parent
-_SCRIPTS = "https://raw.githubusercontent.com/community-scripts/ProxmoxVE/main/ct"
+_SCRIPTS = "https://raw.githubusercontent.com/community-scripts/ProxmoxVE/main"
 
 
 @dataclass(frozen=True)
@@ -40,7 +42,7 @@ class Application:
         """Return the shell line that starts it in the guest; without systemd, the guest's init needs that line too."""
         return f"sh /{self._host}/service.sh start"
 
-    def install(self, version: str = "1.0.0") -> None:
+    def install(self, version: str = "1.0.0", form: Form = "variables") -> None:
         """Write its code, data, unit, version file and ``update``. It is not started, and has no newer release."""
         server = (_FOLDER / "server.pl").read_text()
         self._write(f"opt/{self.name}/server.pl", server)
@@ -53,12 +55,15 @@ class Application:
         for script in ("fetch.sh", "service.sh", "updater.sh"):
             text = (_FOLDER / script).read_text("utf-8")
             self._write(f"{self._host}/{script}", f"name={self.name} port={self.port}\n{text}")
-        fetch = f'sh "${{NANNY_ROOT:-}}/{self._host}/fetch.sh" {_SCRIPTS}/{self.name}.sh'
-        self._write("usr/bin/update", f'bash -c "$({fetch})"\n', mode=0o755)
+        self._write("usr/bin/update", self._update(form), mode=0o755)
         self.offer(version)
 
-    def offer(self, version: str, release: Release = "good") -> None:
-        """Make a version the newest. The offer is a file of the guest, so a rollback returns to the earlier one."""
+    def offer(self, version: str, release: Release = "good", form: Form = "variables") -> None:
+        """Make a version the newest. The offer is a file of the guest, so a rollback returns to the earlier one.
+
+        An ``update`` that has installed it rewrites itself in that form, as the real one does.
+        """
+        self._write(f"{self._host}/update", self._update(form), mode=0o755)
         self._write(f"{self._host}/version", f"{version}\n")
         self._write(f"{self._host}/release", f"{release}\n")
 
@@ -74,6 +79,17 @@ class Application:
     def _host(self) -> str:
         """Return the folder that stands for the code host."""
         return f"srv/{self.name}-releases"
+
+    def _update(self, form: Form) -> str:
+        fetch = f'sh "${{NANNY_ROOT:-}}/{self._host}/fetch.sh"'
+        if form == "address":
+            return f'bash -c "$({fetch} {_SCRIPTS}/ct/{self.name}.sh)"\n'
+        if form == "unknown":
+            return f'#!/bin/sh\nbash -c "$({fetch} --application {self.name})"\n'
+        return (
+            f'#!/usr/bin/env bash\nexport UPDATE_SCRIPT_NAME="{self.name}"\nexport COMMUNITY_SCRIPTS_URL="{_SCRIPTS}"\n'
+            f'bash -c "$({fetch} "${{COMMUNITY_SCRIPTS_URL}}/ct/${{UPDATE_SCRIPT_NAME}}.sh")"\n'
+        )
 
     def _write(self, name: str, text: str, mode: int = 0o644) -> None:
         """Write a file, which gets the owner of the guest's files, as do its new folders."""

@@ -38,4 +38,6 @@ rm -rf "$folder.backup"
 [ "$release" != hangs ] || sleep 86400
 sh "$host/service.sh" start
 [ "$release" != build_fails ] || false build
+cp "$host/update" "$root/usr/bin/update.new"
+mv "$root/usr/bin/update.new" "$root/usr/bin/update"
 good 'Updated successfully'

@@ -6,6 +6,15 @@ from collections.abc import Iterable, Sequence
 from nanny_ops.protocol.updater import FOLDER, MAX_UPDATERS, VersionFile
 
 UPDATE = "/usr/bin/update"
+NOT_UNDERSTOOD = (
+    f"{UPDATE} has a form that nanny-ops does not understand, so it is not run. If it updates an application "
+    f"without questions, link it in the guest: mkdir -p {FOLDER} && ln -s {UPDATE} {FOLDER}/NAME"
+)
+#: The packages of applications that have another name.
+_PACKAGES = {"plex": ("plexmediaserver",), "docker": ("docker-ce", "docker.io"), "mqtt": ("mosquitto",)}
+_ASSIGNMENT = re.compile(r"(?:^|[\s;])(\w+)=([^\s;]*)")
+_VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?-([^{}]*))?\})")
+_MAX_LINE = 2000
 #: The address of the script in ``update``. Host, branch and the program that downloads it have changed over the years.
 _ADDRESS = re.compile(
     r"https://[\w.-]+/(?:community-scripts/ProxmoxVED?|tteck/Proxmox)/(?:[\w.-]+/)*?"
@@ -22,17 +31,43 @@ _SECRET = re.compile(r"pass|pwd|secret|token|key|cred|history")
 
 
 def name_in(command: str) -> str:
-    """Return the name of the application that the text of ``update`` has; empty if it is another program."""
-    match = _ADDRESS.search(command)
-    return match["name"].lower() if match else ""
+    """Return the name of the application that the text of ``update`` has; empty unless it names exactly one."""
+    names = {match["name"].lower() for match in _ADDRESS.finditer(_expanded(command))}
+    return names.pop() if len(names) == 1 else ""
 
 
 def obstacle(command: str) -> str:
     """Return why this ``update`` is never run; empty if it may be."""
-    match = _ADDRESS.search(command)
+    match = _ADDRESS.search(_expanded(command))
     if match and match["folder"] == "addon":
         return f"it starts an add-on script, which also offers to uninstall; put an updater of your own into {FOLDER}"
     return ""
+
+
+def _expanded(command: str) -> str:
+    """Return a script without quotes and with the values of the variables that it sets, whatever their names are."""
+    values: dict[str, str] = {}
+
+    def expand(text: str) -> str:
+        return _VARIABLE.sub(lambda use: values.get(use[1] or use[2]) or use[3] or use[0], text)[:_MAX_LINE]
+
+    lines = []
+    for line in re.sub(r"[\"']", "", command).splitlines():
+        for name, value in _ASSIGNMENT.findall(line):
+            values[name] = expand(value)
+        lines.append(expand(line))
+    return "\n".join(lines)
+
+
+def packages_of(application: str) -> list[str]:
+    """Return the names that the package of an application may have."""
+    name = application.removeprefix("alpine-")
+    return [*_PACKAGES.get(name, ()), name, f"{name}-server"]
+
+
+def has_own_file(application: str, files: Sequence[VersionFile]) -> bool:
+    """Return whether a version file has the name of the application."""
+    return any(_folded(file.name) == _folded(application) for file in files)
 
 
 def version_files(application: str, files: Iterable[tuple[str, str]]) -> list[VersionFile]:

@@ -15,14 +15,15 @@ from nanny_ops.machine.procedure.updaters.transcript import Cause
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.updater import COMMUNITY, Updater, UpdaterResult, is_same_version
+from nanny_ops.protocol.updater import COMMUNITY, FOLDER, Updater, UpdaterResult, is_same_version
 
 #: The exit codes with which ``update`` declines: too few cores or too little memory, too little space, and a skip.
 REFUSALS = (113, 114, 75)
 #: The causes for which an updater that still ends with 0 has not begun to install.
 _BEFORE_ANY_CHANGE = ("current", "rate_limit", "download_failed")
 #: The results of an updater that has done all that it meant to.
-_COMPLETE = ("", "current", "same_version", "unchanged", "unproven")
+_COMPLETE = ("", "current", "same_version", "unchanged", "unproven", "only_packages")
+_BY_HAND = f"Follow that by hand, or put an updater of your own into {FOLDER}."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -68,6 +69,8 @@ def judge(evidence: Evidence) -> UpdaterRun:
     # After some refusals ``update`` goes on into its installer, which fails in a guest with a code of its own.
     has_declined = cause.why == "refused" or (evidence.ended.exit_code == 0 and cause.why in _BEFORE_ANY_CHANGE)
     is_idle = has_declined and not move and not packages and evidence.after is not None
+    if evidence.old.package and is_idle:  # the application does not depend on the updater that has declined
+        result = replace(result, why="only_packages")
     return UpdaterRun(
         result=replace(result, old_version=old_version, version=version),
         has_ended=True,
@@ -75,7 +78,7 @@ def judge(evidence: Evidence) -> UpdaterRun:
         has_moved=move is not None,
         is_half_done=bool(damage),
         is_idle=is_idle,
-        is_lead=_is_lead(evidence, cause, has_changed=bool(move or damage), is_idle=is_idle),
+        is_lead=_is_lead(cause, has_changed=bool(move or damage), is_idle=is_idle),
         packages=packages,
     )
 
@@ -84,6 +87,8 @@ def _move(old: Updater, new: Updater) -> tuple[str, str] | None:
     """Return the old and the new version if the application or a part of it has got another."""
     if old.version and new.version and not is_same_version(old.version, new.version):
         return old.version, new.version
+    if old.package:  # its version files are those of drivers and tools
+        return None
     earlier = {file.name: file.version for file in old.version_files}
     for file in new.version_files:
         if file.name in earlier:
@@ -109,7 +114,8 @@ def _failure(evidence: Evidence, *, has_moved: bool) -> Cause | None:
         otherwise = Cause(why, f"Its exit code is {ended.exit_code}. {transcript.last_words(ended.lines)}")
         return transcript.cause_in(errors) or transcript.cause_in(transcript.before_its_end(ended.lines)) or otherwise
     if errors and (is_community or not has_moved):
-        otherwise = Cause("refused" if is_community else "failed", transcript.last_words(ended.lines))
+        words = transcript.last_words(ended.lines)
+        otherwise = Cause("refused", f"{words} {_BY_HAND}") if is_community else Cause("failed", words)
         return transcript.cause_in(errors) or otherwise
     if evidence.after is None:
         return Cause("interrupted", "The guest could not be read after it.")
@@ -121,7 +127,11 @@ def _without_new_version(evidence: Evidence) -> Cause:
     old, new, lines = evidence.old, evidence.new, evidence.ended.lines
     if old.kind == COMMUNITY and not lines:  # wget is told to be quiet, and bash runs an empty text
         return Cause("download_failed", "It printed nothing, so its script has not arrived.")
+    if old.package and new.version:
+        return Cause("only_packages", "")
     if old.version and not new.version:
+        if old.kind == COMMUNITY:  # it may keep its versions elsewhere from now on
+            return Cause("unproven", "")
         return Cause("failed", f"Its version cannot be read any more. {new.problem}")
     if new.newest and is_same_version(new.version, new.newest):
         return Cause("current", "")
@@ -134,7 +144,9 @@ def _without_new_version(evidence: Evidence) -> Cause:
         return Cause("unchanged", transcript.last_words(lines))
     if says_current and not evidence.is_wanted:
         return Cause("current", "")
-    return Cause("same_version" if old.version else "unproven", "")
+    # Some only say where the application is updated instead.
+    words = transcript.last_words(lines) if transcript.after_success(lines) == lines else ""
+    return Cause("same_version" if old.version else "unproven", words)
 
 
 def _damage(evidence: Evidence, cause: Cause, *, has_moved: bool) -> str:
@@ -169,12 +181,10 @@ def _lost(before: set[str], after: set[str]) -> list[str]:
     return sorted(path for path in gone if path.endswith("/") or application(path) in emptied)
 
 
-def _is_lead(evidence: Evidence, cause: Cause, *, has_changed: bool, is_idle: bool) -> bool:
+def _is_lead(cause: Cause, *, has_changed: bool, is_idle: bool) -> bool:
     """Return whether the updater is a likelier cause of a broken guest than the packages of the same patch."""
-    if has_changed:
+    if has_changed or cause.why == "unproven":
         return True
-    if cause.why == "unproven":  # an ``update`` without a version file mostly just upgrades packages
-        return evidence.old.kind != COMMUNITY
     return not is_idle and cause.why not in _COMPLETE
 
 

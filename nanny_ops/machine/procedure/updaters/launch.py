@@ -14,7 +14,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.procedure.updaters import transcript
 from nanny_ops.machine.procedure.updaters.holds import Holds
-from nanny_ops.machine.procedure.updaters.survey import Found
+from nanny_ops.machine.procedure.updaters.survey import LOGIN, Found
 from nanny_ops.machine.system.shebang import parse as parse_shebang
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.machine.targets.target import Call
@@ -97,5 +97,5 @@ def script_for(found: Found, holds: Holds) -> str:
     """Return the script that runs an updater, which gets no argument, and no variable with a value of the order."""
     names = "".join(f"{name}\n" for name in holds.staying)
     call = shlex.join(["launch", found.updater.kind, found.path, holds.preferences(), names])
-    parts = [(FOLDER / "proxy.sh").read_text("ascii"), Path(__file__).with_suffix(".sh").read_text("ascii")]
+    parts = [path.read_text("ascii") for path in (FOLDER / "proxy.sh", LOGIN, Path(__file__).with_suffix(".sh"))]
     return "\n".join(["#!/bin/sh", *parts, call, ""])

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2016,SC2154
 # Run one updater without a terminal. Its output goes to stderr, and stdout gets only the line "exit CODE".
-# proxy.sh comes before this text, and a call of "launch" after it.
+# proxy.sh and login.sh come before this text, and a call of "launch" after it.
 #
 # Only the updater's environment leads to the files in "own", so they have no effect if a crash leaves them behind.
 root=${NANNY_ROOT:-}
@@ -62,6 +62,14 @@ replace_terminal() {
     done
 }
 
+start() { # our folder of programs, apt's configuration, the command; no profile may lift the holds
+    use_login "$(login_variables)"
+    export PATH="$1:$PATH" PHS_SILENT=1 DEBIAN_FRONTEND=noninteractive
+    [ -z "$2" ] || export APT_CONFIG="$2"
+    shift 2
+    "$@"
+}
+
 launch() { # kind, file, apt's preferences, the names of the held packages
     umask 022
     rm -rf -- "$own" && mkdir -p "$own/bin" && printf '%s' "$4" >"$own/held" || exit
@@ -69,9 +77,10 @@ launch() { # kind, file, apt's preferences, the names of the held packages
     trap 'exit 143' TERM
     bind_apt "$3" && bind_dpkg && bind_apk && replace_terminal || exit
     use_proxy
-    export PATH="$own/bin:$PATH" PHS_SILENT=1 TERM=xterm USER=root LOGNAME=root
+    export TERM=xterm USER=root LOGNAME=root
     cd "$root/root" 2>/dev/null || cd /
-    if [ "$1" = own ]; then "$2" >&2; else bash "$root$2" >&2; fi
+    if [ "$1" = own ]; then set -- "$2"; else set -- bash "$root$2"; fi
+    (start "$own/bin" "${APT_CONFIG:-}" "$@") >&2
     code=$?
     [ ! -e "$own/asked" ] || head -n 1 "$own/asked" >&2
     echo "exit $code"

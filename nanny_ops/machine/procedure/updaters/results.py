@@ -44,7 +44,10 @@ def for_report(context: JobContext) -> list[UpdaterResult]:
     plan, facts = context.job.updaters, context.journal.facts
     if plan is None or not is_ordered(context):
         return []
-    found = [run.result for run in facts.updater_runs]
+    found = [
+        replace(run.result, is_repeated=not run.is_half_done and run.result.obstacle_id() in plan.told)
+        for run in facts.updater_runs
+    ]
     problem = _problem(context)
     if found and not problem:  # each has had its turn; one that has got a new name is not a further one
         return found

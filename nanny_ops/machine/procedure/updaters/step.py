@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure.updaters.survey import Found, Survey
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.logic.progress import UPDATERS
 from nanny_ops.protocol.text.redaction import masked_text
-from nanny_ops.protocol.updater import Updater, UpdaterPlan, UpdaterResult, is_same_version
+from nanny_ops.protocol.updater import COMMUNITY, UNKNOWN_KIND, Updater, UpdaterPlan, UpdaterResult, is_same_version
 
 #: The share of the time limit that must be left for a further updater to begin.
 LEAST_SHARE = 0.25
@@ -74,6 +74,10 @@ class _Step:
     def _take_turn(self, number: int, found: Found) -> None:
         updater = found.updater
         if why := self._why_left(found):
+            if updater.package:
+                why = "only_packages"
+            elif updater.kind == UNKNOWN_KIND and why != "exception":  # no other remedy would get it started
+                why = "unfit"
             self._record(number, _left(updater, why, _details(updater, why)))
             return
         if updater.name not in self._survey(number).found:
@@ -113,7 +117,7 @@ class _Step:
         evidence = judgement.Evidence(
             name=name,
             before=self._survey(number),
-            after=self._read_again(),
+            after=self._read_again(name if launch.found.updater.kind == COMMUNITY else ""),
             ended=ended,
             holds=launch.holds,
             is_wanted=name in self.plan.wanted,
@@ -124,10 +128,10 @@ class _Step:
             self._put_versions_back(evidence.old, evidence.new)
         self._add_to_output(name, ended.lines)
 
-    def _read_again(self) -> Survey | None:
+    def _read_again(self, known_as: str) -> Survey | None:
         for _ in range(TRIES):
             try:
-                return survey.parse(survey.ask(self.context.target, with_packages=True))
+                return survey.parse(survey.ask(self.context.target, with_packages=True, known_as=known_as), known_as)
             except MachineError as error:
                 self.context.log(error)
                 self.context.pace.sleep(PAUSE)
@@ -162,7 +166,10 @@ def _details(updater: Updater, why: str) -> str:
     if why == "unfit":
         return updater.problem
     if why == "no_snapshot":
-        return f"To update it without a rollback, give --accept-outside-data {updater.name}."
+        return (
+            "If a bind mount prevents the snapshot, run 'nanny-agent allow bind-snapshots' on the node. "
+            f"To update it without a rollback, give --accept-outside-data {updater.name}."
+        )
     return ""
 
 

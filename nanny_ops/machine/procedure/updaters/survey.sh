@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2016
 # Print a guest's updaters with their versions; none of them is run. With the argument "all", also print what an updater
 # may damage: the packages, and the entries of the folders in /opt. Each row has fields that tabs separate.
-# own_program.sh of the health check comes before this text.
+# own_program.sh of the health check and login.sh come before this text.
 root=${NANNY_ROOT:-}
 cd / || exit
 folder=$root/etc/nanny-ops/update.d
@@ -21,7 +21,11 @@ list_community() {
     unfit=$(why_unfit "$update")
     command -v bash >/dev/null || unfit='it needs bash, which the guest lacks'
     ! command -v pveversion >/dev/null || unfit='the guest has Proxmox VE, where it would create a container'
-    row update "$unfit" "$(head -c 4096 "$update" | tr -d '\0' | grep -v '^[[:space:]]*#' | grep -E '(ct|addon)/.*[.]sh')"
+    printf 'update\t%s' "$unfit"
+    # Only the lines that may be part of an address leave the guest, each as a field.
+    head -c 16384 "$update" | LC_ALL=C tr '\t\r' ' \n' | LC_ALL=C tr -c -d '\n -~' |
+        sed -E 's/(^| )#.*//; s/(TOKEN|PASS|SECRET|KEY)[A-Z_]*=[^ ]*//g' | awk '/=|[.]sh/ { printf "\t%.500s", $0 }'
+    echo
     find "$root/opt/" -maxdepth 1 -type f -name '*_version.txt' -size -2 2>/dev/null | head -n 64 | list_versions
     find "$root/root/" -maxdepth 1 -type f -name '.*' -size -2 2>/dev/null | head -n 128 | list_versions
 }
@@ -40,16 +44,38 @@ ask_version() { # file of an updater, its program for the version
         row told "$1" "$2" '' "$unfit" ''
         return
     fi
-    # A program that it leaves running would keep a pipe open.
-    said=$({ timeout -k 2 30 "$2" </dev/null 2>/dev/null; printf '\n%s\n' $?; } | timeout 35 awk '
-        NR <= 2 { lines[NR] = substr($0, 1, 200) } { last = $0 } END { print last + 0; print lines[1]; if (NR > 2) print lines[2] }')
-    row told "$1" "$2" "$(echo "$said" | sed -n 1p)" "$(echo "$said" | sed -n 2p)" "$(echo "$said" | sed -n 3p)"
+    login=${login-$(login_variables)}
+    # Not a pipe, which a program that it leaves running would keep open.
+    if ! said=$(mktemp -d); then
+        row told "$1" "$2" '' 'no temporary folder can be made for its output'
+        return
+    fi
+    (use_login "$login" && exec timeout -k 2 30 "$2") </dev/null >"$said/output" 2>"$said/errors"
+    code=$?
+    # Some programs, such as nginx and java, print their version on stderr.
+    if [ "$code" = 0 ] && [ ! -s "$said/output" ]; then mv "$said/errors" "$said/output"; fi
+    printf '%s' "$(row told "$1" "$2" "$code")"
+    head -c 8192 "$said/output" | tr -d '\0' | tr '\t' ' ' |
+        awk '{ sub(/\r$/, ""); gsub(/\033\[[0-9;]*[A-Za-z]/, ""); gsub(/\r/, "\t"); printf "\t%s", $0 }'
+    echo
+    rm -rf "$said"
+}
+
+is_updater() { # file; one that lacks both "#!" and the executable bit is known by its name
+    if is_program "$1"; then return 0; fi
+    case ${1##*/} in *.* | [Rr][Ee][Aa][Dd][Mm][Ee]* | LICEN[CS]E | TODO) [ -e "$1.version" ] ;; *) [ -f "$1" ] ;; esac
+}
+
+starts_update() { # file
+    [ "$(readlink -f "$1")" = "$(readlink -f "$root/usr/bin/update")" ] ||
+        grep -q -s -E '^([^#]*/usr/bin/|[[:space:]]*(exec )?)update([[:space:]";]|$)' "$1"
 }
 
 list_own() {
     for file in "$folder"/*; do
         case $file in *.version | *.version.sh) continue ;; esac
-        if is_copy "$file" || ! is_program "$file"; then continue; fi
+        if is_copy "$file" || ! is_updater "$file"; then continue; fi
+        if starts_update "$file"; then row adopted; fi
         row own "$file" "$(why_unfit "$file")"
         for teller in "$file.version" "${file%.sh}.version" "${file%.sh}.version.sh"; do
             if [ -e "$teller" ] || [ -L "$teller" ]; then

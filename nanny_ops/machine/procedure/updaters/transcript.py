@@ -16,7 +16,7 @@ _ESCAPE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[()][0-9A-B])")
 #: The frames of a spinner are Braille patterns.
 _SPINNER = re.compile(r"^\s*[\u2800-\u28ff]\s*")
 #: The marks with which community-scripts, and programs such as Pi-hole, begin an error.
-_ERROR = re.compile(r"^\W{0,3}?[✖✗]\W*|^\[ERROR\]\s*")
+_ERROR = re.compile(r"^\W{0,3}?[✖✗✘❌]\W*|^\[ERROR\]\s*")
 _CURRENT = re.compile(
     r"\bno (new )?updates? (is |are )?(available|required|needed)|(?<!not )(?<!packages are )\bup.to.date\b"
     r"|\balready (at|on|running) (the )?(latest|newest)",

@@ -114,6 +114,7 @@ class Site:
         self.started.append(name)
         why = self.trouble or ("current" if self.runs[name] == self.newest else "")
         result = replace(result, why=why, has_run=True, version=result.version if why else self.newest)
+        result = replace(result, is_repeated=result.obstacle_id() in plan.told)
         snapshot = Protection(kind="snapshot", name=f"nanny-{job.order.id[-8:]}", made_at=stamp(job.start))
         report = PatchReport(updater_results=[result], protection=snapshot)
         if self.breaks_off or (not why and self.newest == self.bad):

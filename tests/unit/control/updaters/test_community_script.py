@@ -40,6 +40,19 @@ def test_the_only_work_may_have_another_name() -> None:
     assert read("jotter", script(*checked('check_for_gh_release "notes" "example/notes"'))).sources == [NOTES]
 
 
+@pytest.mark.parametrize(
+    ("debian", "reading"),
+    [
+        ('check_for_gh_release "notes" "example/notes"', Reading(sources=[NOTES])),
+        ("apt upgrade", Reading(only_packages=True)),
+        ("pip install notes", Reading()),
+    ],
+)
+def test_a_script_for_two_systems_is_read_in_both_parts(debian: str, reading: Reading) -> None:
+    head = f"update_deb_based() {{\n  {debian}\n}}\nupdate_alpine() {{\n  apk -U upgrade\n}}"
+    assert read("notes", script("run_os_update", head=head)) == reading
+
+
 def test_an_updater_that_only_upgrades_packages() -> None:
     assert read("notes", script("$STD apt update", "$STD apt -y upgrade", 'msg_ok "Done"')).only_packages
 

@@ -171,6 +171,22 @@ def test_a_download_that_breaks_off_holds_nothing(site: Site) -> None:
     assert site.runs == {"db": "1.1"}
 
 
+def test_a_refusal_is_a_warning_once_for_each_release_and_stays_in_the_list(site: Site) -> None:
+    def warns() -> bool:
+        return "application_not_updated" in codes(site.sim, site.patch(), "db")
+
+    site.trouble = "refused"
+    site.check()
+    assert [warns(), warns(), warns()] == [True, False, False]
+    assert site.upkeep()["db"].applications[0].describe() == "notes 1.0 (1.1 is out; its updater refused)"
+    site.newest = "1.2"
+    site.wait(7)
+    assert [warns(), warns()] == [True, False]
+    site.trouble = ""
+    site.patch()
+    assert site.upkeep()["db"].applications[0].describe() == "notes 1.2"
+
+
 def test_a_rate_limit_is_a_warning_and_no_success(site: Site) -> None:
     site.trouble = "rate_limit"
     assert codes(site.sim, site.patch(), "db") == ["application_not_updated"]

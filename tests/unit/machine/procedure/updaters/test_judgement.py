@@ -42,6 +42,19 @@ def test_each_form_of_update_gives_its_name(address: str, name: str) -> None:
     assert community.name_in(f'. /etc/profile.d/proxy.sh; bash -c "$(wget -qLO - {address})"') == name
 
 
+@pytest.mark.parametrize(
+    ("settings", "name"),
+    [
+        (f"APP='wiki'; BASE={RAW}/main", "wiki"),
+        (f'SLUG=wiki\nAPP="$SLUG"\nexport BASE="${{BASE:-{RAW}/main}}"', "wiki"),
+        (f"APP=$(hostname)\nBASE={RAW}/main", ""),
+        ("APP=wiki\nBASE=https://example.org/fork", ""),
+    ],
+)
+def test_an_address_may_be_built_from_any_variables(settings: str, name: str) -> None:
+    assert community.name_in(f'{settings}\ncurl "${{BASE}}/ct/$APP.sh" | bash') == name
+
+
 def test_the_update_of_an_add_on_is_listed_and_never_run() -> None:
     assert not survey.parse(f"update\t\tcurl {RAW}/main/tools/addon/dockge.sh\n").found["dockge"].is_fit
 
@@ -94,7 +107,7 @@ def test_the_result_follows_from_versions_and_words(
 
 
 def test_an_update_that_only_upgrades_packages_leaves_the_suspicion_to_them() -> None:
-    package = "package\tmosquitto\t{}\tinstalled\n"
+    package = "installed\t2.0\twiki\npackage\tmosquitto\t{}\tinstalled\n"
     run = judged(UPDATE + package.format(1), UPDATE + package.format(2), " ✔️ Done")
     assert [change.name for change in run.packages] == ["mosquitto"]
     assert not run.is_lead
