@@ -225,6 +225,8 @@ class PlannedTarget:
     applications: list[PlannedApplication] = field(default_factory=list)
     #: Whether it is a name server of other machines, and so is patched while no other target is.
     serves_dns: bool = False
+    #: The guests whose services it uses, by its connections; within a ring they are patched before it.
+    uses: list[str] = field(default_factory=list)
 
     @property
     def image_updates(self) -> list[str]:

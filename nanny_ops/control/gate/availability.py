@@ -2,6 +2,7 @@
 
 A target counts as down while it is patched or rebooted, since packages restart services. The guests of a rebooting node
 count as down. Unknown counts as down. A guest that serves DNS goes down alone, since the others need it to patch.
+Guests that depend on each other take turns.
 """
 
 import re
@@ -15,8 +16,9 @@ from typing import Literal
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies.graph import Graph
+from nanny_ops.control.dependencies.name_server import NameServers
 from nanny_ops.control.fleet import guest_status
-from nanny_ops.control.fleet.name_server import NameServers
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
 from nanny_ops.control.fleet.store.selection_store import DownGuest, cached_summaries, down_guests
@@ -41,6 +43,8 @@ REPORTED_WITHIN = timedelta(seconds=90)
 HA = "ha:"
 #: Services that are looked up one by one; each lookup scans all guests, so for more all tags are read at once.
 FEW_SERVICES = 10
+#: The codes of a verdict with firm evidence that a server does not serve.
+_OUTAGE = ("unhealthy", "rollback_failed", "down_after_patch")
 #: Which targets of rollouts count as down. ``begun``: those whose order runs. ``unchecked``: also those that await
 #: their health check. ``placed``: also those whose order has yet to begin.
 Counting = Literal["begun", "unchecked", "placed"]
@@ -81,6 +85,11 @@ class Availability:
         self._by_service: dict[str, dict[str, list[Candidate]]] = {}
         self._services: dict[Place, list[str]] = {}
         self._name_servers = NameServers(tx, team_id)
+
+    @cached_property
+    def dependencies(self) -> Graph:
+        """Return which guests use which others."""
+        return Graph.of_team(self.tx, self.team_id, self._now)
 
     def scope(self, key: str) -> Scope:
         """Return a cluster or a standalone host."""
@@ -160,6 +169,7 @@ class Availability:
             yield from self.service_objections(other)
         if reason := self._dns_reason(machine, affected):
             yield Objection(Rule.NAME_SERVER, reason)
+        yield from self._dependency_objections(machine, affected)
 
     def maintenance_objections(self, machine: Candidate, cluster: str = "its cluster") -> Iterator[Objection]:
         """Yield the node maintenance in the cluster of a target, if there is one."""
@@ -224,6 +234,20 @@ class Availability:
         for host in () if machine.guest else self._hosts(machine):
             if host.place != machine.place and self._is_busy(host):
                 yield Objection(Rule.NODE_BUSY, f"{host.name} is being patched or rebooted.")
+
+    def _dependency_objections(self, machine: Candidate, affected: Sequence[Candidate]) -> Iterator[Objection]:
+        if not (self._busy or self._busy_in_rollouts):
+            return
+        own = {one.place for one in affected}
+        for place in sorted({other for one in own for other in self.dependencies.related(one)} - own):
+            if (other := self.find(place)) and self._is_busy(other) and not self._awaits_repair(other):
+                reason = f"It takes turns with {other.name}, which is being patched or rebooted."
+                yield Objection(Rule.DEPENDENCY_BUSY, reason)
+        for target in self._busy_in_rollouts:
+            if target.state == "failed" and target.verdict and self.dependencies.is_vital(machine.place, target.place):
+                server = self.find(target.place)
+                if server and patch_verdict.read(target.verdict).reason(*_OUTAGE):
+                    yield Objection(Rule.SERVER_BROKEN, f"It uses {server.name}, which is broken since its patch.")
 
     def _dns_reason(self, machine: Candidate, affected: Sequence[Candidate]) -> str:
         """Return why a step must wait so that a name server is down alone; ``affected`` is what the step takes down.

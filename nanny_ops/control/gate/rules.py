@@ -20,6 +20,10 @@ class Rule(Enum):
     HA_GROUP_BUSY = auto()
     #: A name server is patched or rebooted, or the target is one while another target is.
     NAME_SERVER = auto()
+    #: A guest that it depends on, or that depends on it, is patched or rebooted.
+    DEPENDENCY_BUSY = auto()
+    #: A rollout that has not ended has left the target's database, broker or file server broken.
+    SERVER_BROKEN = auto()
     #: A node maintenance works in its cluster, or in that of a partner.
     MAINTENANCE = auto()
     #: Such a maintenance is halted or paused, and goes on only when an admin says so.
@@ -74,6 +78,8 @@ TABLE: dict[Rule, Row] = {
     Rule.NODE_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.PARTNER_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.NAME_SERVER: Row(WAIT, WAIT, WAIT),
+    Rule.DEPENDENCY_BUSY: Row(WAIT, WAIT, WAIT),
+    Rule.SERVER_BROKEN: Row(WAIT_BRIEFLY, WAIT_BRIEFLY, GO),
     Rule.MAINTENANCE: Row(WAIT, WAIT, WAIT),
     # The order may be the repair that the maintenance needs.
     Rule.MAINTENANCE_STOPPED: Row(WAIT, WAIT, WARN),

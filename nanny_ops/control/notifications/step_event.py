@@ -32,6 +32,8 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
         return _is_repeated(order)
     if parent is None or parent.kind != "rollout":
         return False
+    if order.kind == "patch" and order.request_as(PatchSpec).client:
+        return True
     target = _target(tx, order)
     if target is not None and target.state == "failed" and target.order_id == order.id:
         return False

@@ -16,6 +16,7 @@ from nanny_ops.control.agents.capability import ARGUMENT_LIST, supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import links
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import guest_system, left_alone
 from nanny_ops.control.fleet import installed as fleet_installed
@@ -58,7 +59,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
-from nanny_ops.protocol.agents.feature import INVENTORY, RESTART_SERVICES
+from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
@@ -121,8 +122,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         _refuse_held([*request.only, *request.include_held], held)
         script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
-        if request.mode == "dry-run" and scheduled_scan.tries_health_check(tx, person, key):
-            spec = replace(spec, tries_health_check=True)
+        if request.mode == "dry-run":
+            is_unread = bool(target.vmid) and CLIENT_CHECK in agent.features and not links.are_known(tx, key)
+            tries = scheduled_scan.tries_health_check(tx, person, key)
+            spec = replace(spec, tries_health_check=tries, reads_connections=is_unread)
         spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
         spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
         if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
@@ -156,6 +159,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             dry_run_probes=spec.dry_run_probes,
             verifies=spec.verifies,
             tries_health_check=spec.tries_health_check,
+            reads_connections=spec.reads_connections,
+            client=spec.client,
             reboot=spec.reboot,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
@@ -22,6 +23,17 @@ class SnapshotLimits:
 
     count: int
     hours: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClientRound:
+    """The dry runs that check the clients of one server side by side; the first of them has this record."""
+
+    #: The last order of the server's step when they were placed.
+    follows: str
+    orders: list[str]
+    #: The dry runs that have kept the clients' state; in the round before a change, its own orders.
+    baselines: list[str]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,9 +62,12 @@ class PatchSpec(PatchOptions):
     #: As in ``PatchRecord``.
     verifies: str = ""
     tries_health_check: bool = False
+    reads_connections: bool = False
+    client: ClientCheck | None = None
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Whether it is the last look of its rollout at a target that has passed.
     is_recheck: bool = False
+    client_round: ClientRound | None = None
     #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
     last: bool = False
     #: The CVEs that have chosen its packages.

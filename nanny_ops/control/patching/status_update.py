@@ -8,9 +8,10 @@ from typing import Any
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.applications import result as image_result
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import links, name_server
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet import left_alone, name_server, old_qemu
+from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
@@ -75,6 +76,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         after = image_result.remember(tx, after, order.id, plan, report, now)
     if report is not None:
         after = application_status.remember(after, report, now)
+        after = links.remember(tx, after, report.connections, now)
     patch_status_store.put(tx, after)
     _emit_restart(tx, order, before, after, now)
 

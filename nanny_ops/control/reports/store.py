@@ -108,6 +108,7 @@ def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Chil
     )
     query = query.select_from(_WITH_AGENTS).where(operations.c.team_id == team_id, _belongs(tx, parent_id, run))
     query = query.where(operations.c.request["clone_only"].as_boolean().is_(None))  # a try changes no target
+    query = query.where(operations.c.request["client"].as_string().is_(None))  # its result is part of its server's
     return list(map(Child._make, tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))))
 
 

@@ -36,6 +36,7 @@ def choose(
     if tagged := [target for target in due if TAG in target.tags]:
         return {target.place: TAGGED for target in tagged}
     wanted = Counter(package.name for target in targets for package in plans[target.place].packages or ())
+    servers = {name for plan in plans.values() for name in plan.uses}
 
     def rank(target: Candidate) -> tuple[int, ...]:
         plan = plans[target.place]
@@ -47,6 +48,7 @@ def choose(
             not plan.application_updates,
             _is_spare(tx, target),
             TAG in target.tags,
+            target.name not in servers,
             plan.packages is None,
             is_safe,
             tried,

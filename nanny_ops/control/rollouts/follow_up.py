@@ -215,7 +215,7 @@ def _check(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
 
 def _roll_back(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
     """Let the next order roll a broken guest back; ``next_order`` drafts it."""
-    if target.step == "patch" and ended.end is not StepEnd.BROKEN_AND_MOVED:
+    if target.step == "patch" and ended.end not in {StepEnd.BROKEN_AND_MOVED, StepEnd.BROKE_CLIENTS}:
         # Its job has read the same table, and had no snapshot or was not allowed to use it.
         _fail(run, target, order, ended)
         return

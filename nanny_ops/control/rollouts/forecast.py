@@ -111,6 +111,7 @@ class Planner:
             images=images,
             applications=self._applications(machine, known, outlook),
             serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
+            uses=[server.name for server in map(self.fleet.find, self.fleet.dependencies.servers(place)) if server],
         )
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting

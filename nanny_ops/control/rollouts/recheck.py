@@ -21,6 +21,7 @@ from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import retry, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.clients import blame
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -140,7 +141,8 @@ def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Ca
     """Yield the targets that were changed tonight and count as healthy, if their nodes can compare them."""
     if not run.request.recheck_minutes:
         return
-    targets = rollout_store.changed_and_passed(run.tx, run.order.id)
+    excused = blame.left_failing(run)
+    targets = [one for one in rollout_store.changed_and_passed(run.tx, run.order.id) if one.place not in excused]
     orders = order_store.get_many(run.tx, [key for target in targets for key in target.orders.ids()])
     ends = {key: order.finished_at or run.now for key, order in orders.items()}
     fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)

@@ -65,7 +65,7 @@ def advance(run: Run) -> datetime | None:
 
 def admit(run: Run, child: StoredOrder) -> str:
     """Return why an order may not begin: the rollout, its window or the fleet may have changed since it was placed."""
-    if child.kind == "patch" and child.request_as(PatchSpec).is_recheck:
+    if child.kind == "patch" and (child.request_as(PatchSpec).is_recheck or child.request_as(PatchSpec).client):
         return ""
     if child.spec.is_urgent and _sees_to_urgent(run):
         return ""
@@ -134,6 +134,8 @@ def _ready(run: Run, fleet: Availability) -> list[Target]:
             _start_urgent(run, fleet, target)
         else:
             ready.append(target)
+    if len(ready) > 1:  # servers first; the gate keeps their clients waiting only while they are at work
+        ready.sort(key=lambda target: fleet.dependencies.level(target.place))
     return ready
 
 

@@ -29,6 +29,7 @@ from nanny_ops.control.rollouts import (
     version_limit,
 )
 from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts.clients import rounds as client_rounds
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -52,6 +53,8 @@ def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
     still_open = []
     for target in running:
         child = children.get(target.order_id)
+        if client_rounds.hold(run, target, child):
+            continue
         if child is None or child.team_id != target.team_id:
             transition.fail(run, target, Outcome.UNKNOWN, GONE)
         elif child.status in OPEN:
@@ -160,16 +163,20 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
         transition.await_lock(run, target, locked)
     elif obstacle := _obstacle(run, fleet, target, machine):
         _wait(run, target, obstacle)
-    else:
-        try:
-            next_order.place(run, target, machine, latest)
-        except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
-            if target.step == "patch" and error.details.get("kept_by"):  # it has become known since the plan
-                transition.end(run, target, "skipped", None, error.message)
-            else:
-                transition.give_up(run, target, error.details.get("outcome", Outcome.REFUSED), error.message)
+    elif not client_rounds.begin_before(run, fleet, target):
+        _place(run, fleet, target, machine, latest)
+
+
+def _place(run: Run, fleet: Availability, target: Target, machine: Candidate, latest: datetime) -> None:
+    try:
+        next_order.place(run, target, machine, latest)
+    except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
+        if target.step == "patch" and error.details.get("kept_by"):  # it has become known since the plan
+            transition.end(run, target, "skipped", None, error.message)
         else:
-            fleet.reserve(target.place, target.step)
+            transition.give_up(run, target, error.details.get("outcome", Outcome.REFUSED), error.message)
+    else:
+        fleet.reserve(target.place, target.step)
 
 
 def _exclusion(run: Run, target: Target, machine: Candidate) -> str:

@@ -64,7 +64,8 @@ def may_roll_back(run: Run, target: Target) -> bool:
         return False
     if report_of(run, target.orders.patch).outside_data:  # old images would meet data that new ones have migrated
         return False
-    if not (target.orders.reboot or was_unseen(run, target)):
+    broke_clients = report_of(run, target.orders.patch).end == StepEnd.BROKE_CLIENTS
+    if not (target.orders.reboot or was_unseen(run, target) or broke_clients):
         return False
     return ended_at(run, target.orders.patch) > run.now - SAME_NIGHT
 

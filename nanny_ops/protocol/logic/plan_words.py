@@ -33,7 +33,7 @@ def describe(plan: RolloutPlan) -> list[str]:
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
-        lines += _name_servers(targets)
+        lines += [*_name_servers(targets), *_dependencies(targets)]
         lines += [*_protection(plan.request, targets), *_steps(plan.request, targets), *_after_failure(plan)]
     else:
         lines.append(DRY_RUN)
@@ -46,7 +46,8 @@ def brief(plan: RolloutPlan) -> list[str]:
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
     if policy.mode == "apply":
-        lines += [*_name_servers(targets), *exceptions(plan), _reboots(plan.request, targets)]
+        lines += [*_name_servers(targets), *_dependencies(targets)]
+        lines += [*exceptions(plan), _reboots(plan.request, targets)]
     else:
         lines.append(DRY_RUN)
     return [*lines, *_left_out(plan)]
@@ -99,6 +100,20 @@ def _name_servers(targets: Sequence[PlannedTarget]) -> list[str]:
     if not names or len(targets) == 1:
         return []
     return [f"{join(names)} {'serves DNS, and is' if len(names) == 1 else 'serve DNS, and each is'} patched alone."]
+
+
+def _dependencies(targets: Sequence[PlannedTarget]) -> list[str]:
+    clients: dict[str, list[str]] = {target.name: [] for target in targets}
+    for target in targets:
+        for server in clients.keys() & target.uses:
+            clients[server].append(target.name)
+    servers = sorted((name for name in clients if clients[name]), key=lambda name: -len(clients[name]))
+    if not servers:
+        return []
+    parts = [f"{name} (used by {join(clients[name])})" for name in servers[:MAX_REASONS]]
+    if len(servers) > MAX_REASONS:
+        parts.append(f"{len(servers) - MAX_REASONS} more")
+    return [f"Servers go first in their ring, and never beside their clients: {'; '.join(parts)}."]
 
 
 def _left_out(plan: RolloutPlan) -> Iterator[str]:

@@ -21,6 +21,8 @@ class TargetOrders:
     first: "TargetOrders | None" = None
     #: The patch that followed that search, once it is ordered again, as after a lock or by a retry.
     second_patch: str = ""
+    #: The first dry run of the last round that has checked the guests which use the target.
+    clients: str = ""
     #: A dry run that had to precede the patch. While it runs, ``patch`` has its ID too.
     check: str = ""
     patch: str = ""

@@ -76,7 +76,7 @@ connections() {
                 while ((getline line <file) > 0) {
                     split(line, field, " "); split(field[2], near, ":"); split(field[3], far, ":")
                     if (field[4] == "0A") listens[near[2] ""] = 1
-                    if (pass < 2 || field[4] !~ /^0[168]$/ || near[1] "" == far[1] "" || far[1] ~ /^(0+FFFF0000)?......7F$/) continue
+                    if (pass < 2 || field[4] !~ /^0[14568]$/ || near[1] "" == far[1] "" || far[1] ~ /^(0+FFFF0000)?......7F$/) continue
                     # Those between the containers of one bridge would crowd the others out.
                     if (container != "" && near[1] ~ /1.AC$/ && substr(near[1], length(near[1]) - 3) == substr(far[1], length(far[1]) - 3)) continue
                     way = (near[2] "") in listens ? "in" : "out"

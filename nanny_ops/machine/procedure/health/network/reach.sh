@@ -12,7 +12,13 @@ resolves() {
     fi
 }
 accepts() {
-    if has bash; then said=$(timeout 5 bash -c ': <>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1); else said=$(timeout 5 nc -v -z "$1" "$2" 2>&1); fi
+    if has bash; then
+        said=$(timeout 5 bash -c ': <>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1)
+    elif nc -h 2>&1 | grep -q -e '-z'; then
+        said=$(timeout 5 nc -v -z "$1" "$2" 2>&1)
+    else
+        said=$(timeout 5 nc "$1" "$2" -e true 2>&1)
+    fi
     case $?:$said in 0:*) echo yes ;; *refused* | *'No route to host'* | *'Host is unreachable'*) echo no ;; esac
 }
 while [ $# -ge 2 ]; do

@@ -1,21 +1,18 @@
 """The guests that serve DNS to other machines. While one of them is patched, no other may find its repositories."""
 
-import ipaddress
 import re
 from collections import Counter
-from collections.abc import Iterable
 from functools import cached_property
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import addresses, store
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.fleet.store import name_server_store, patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 
 #: The key in a target's patch status with the addresses on which it listened on port 53 at its last check.
 LISTENS = "dns_addresses"
 _ANY_ADDRESS = frozenset({"0.0.0.0", "::"})  # noqa: S104  nothing is bound here
-#: A static address in the options of a container's network device.
-_FIXED = re.compile(r"\bip6?=([0-9A-Fa-f.:]+)/")
 
 
 class NameServers:
@@ -38,7 +35,7 @@ class NameServers:
 
     def _is_named(self, guest: Guest) -> bool:
         own_servers = _in_setting(str(guest.body.get("nameserver") or ""))
-        for address in _addresses_of(guest):
+        for address in addresses.of_guest(guest.body):
             others = self._clients[address] - (1 if address in own_servers else 0)
             if others > 0:
                 return True
@@ -51,38 +48,20 @@ class NameServers:
         addresses have neither loopback nor the bridges of container engines.
         """
         kept = patch_status_store.find(self._tx, guest.scope, f"{guest.kind}:{guest.vmid}")
-        bound = _parsed(kept.body.get(LISTENS, ())) if kept is not None else set()
-        return not bound.isdisjoint(_ANY_ADDRESS | _addresses_of(guest))
+        bound = addresses.parsed(kept.body.get(LISTENS, ())) if kept is not None else set()
+        return not bound.isdisjoint(_ANY_ADDRESS | addresses.of_guest(guest.body))
 
     @cached_property
     def _clients(self) -> Counter[str]:
         """Return how many guests and nodes name each address as a name server."""
         clients: Counter[str] = Counter()
-        for setting, number in name_server_store.of_guests(self._tx, self._team_id).items():
+        for setting, number in store.name_servers_of_guests(self._tx, self._team_id).items():
             clients.update(dict.fromkeys(_in_setting(setting), number))
-        for servers in name_server_store.of_nodes(self._tx, self._team_id):
-            clients.update(_parsed(servers))
+        for servers in store.name_servers_of_nodes(self._tx, self._team_id):
+            clients.update(addresses.parsed(servers))
         return clients
-
-
-def _addresses_of(guest: Guest) -> set[str]:
-    """Return a guest's addresses; the static one of a container is known also while it is down."""
-    return _parsed([*(guest.body.get("addresses") or ()), *_FIXED.findall(str(guest.body.get("net0") or ""))])
 
 
 def _in_setting(setting: str) -> set[str]:
     """Return the addresses in the option ``nameserver`` of a guest."""
-    return _parsed(re.split(r"[\s,;]+", setting))
-
-
-def _parsed(texts: Iterable[str]) -> set[str]:
-    """Return addresses in their usual form and without a prefix length; loopback and other texts are left out."""
-    found = set()
-    for text in texts:
-        try:
-            address = ipaddress.ip_address(str(text).partition("/")[0])
-        except ValueError:
-            continue
-        if not address.is_loopback:
-            found.add(str(address))
-    return found
+    return addresses.parsed(re.split(r"[\s,;]+", setting))

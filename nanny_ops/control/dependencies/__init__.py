@@ -1,0 +1,1 @@
+"""Which guests need which others: the name servers, and the servers that connections have shown."""

@@ -1,0 +1,61 @@
+"""The name servers that a team's guests and nodes are set to use, and the links between its guests."""
+
+from collections import Counter
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+from sqlalchemy import Text, bindparam, or_, select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.proxmox import guests, nodes
+
+#: The key in the body of a patch status. That row follows its guest, and a new guest with the VMID does not get it.
+KEY = "links"
+_TEAM = bindparam("team", type_=Text)
+#: Built once, as each step of a rollout may run them.
+_OF_GUESTS = select(guests.c.body["nameserver"].as_string().label("nameserver")).where(
+    guests.c.team_id == _TEAM, guests.c.gone_at.is_(None)
+)
+_OF_NODES = select(nodes.c.body["name_servers"]).where(nodes.c.team_id == _TEAM, nodes.c.gone_at.is_(None))
+_LINKS = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(
+    upkeep.c.team_id == _TEAM, upkeep.c.body[(KEY, 0, "guest_id")].as_string().is_not(None)
+)
+_IS_PRESENT = (guests.c.team_id == _TEAM) & guests.c.gone_at.is_(None)
+_PLACES = select(*guests.c["id", "scope", "kind", "vmid"]).where(_IS_PRESENT)
+
+
+class Holder(NamedTuple):
+    """A guest that may have an address."""
+
+    id: str
+    scope: str
+    body: dict[str, Any]
+
+
+def links(tx: Tx, team_id: str) -> dict[tuple[str, str], list[dict[str, Any]]]:
+    """Return the stored links of each guest that has some, by scope and target."""
+    return {(scope, target): found for scope, target, found in tx.connection.execute(_LINKS, {"team": team_id})}
+
+
+def places(tx: Tx, team_id: str) -> dict[str, tuple[str, str]]:
+    """Return scope and target of each guest by its ID."""
+    return {row.id: (row.scope, f"{row.kind}:{row.vmid}") for row in tx.connection.execute(_PLACES, {"team": team_id})}
+
+
+def holders(tx: Tx, team_id: str, addresses: Collection[str]) -> list[Holder]:
+    """Return the running guests whose inventory mentions one of some addresses."""
+    listed, device = guests.c.body["addresses"].as_string(), guests.c.body["net0"].as_string()
+    mentions = [column.contains(address) for address in addresses for column in (listed, device)]
+    query = select(*guests.c["id", "scope", "body"]).where(_IS_PRESENT, guests.c.status == "running", or_(*mentions))
+    return [Holder(*row) for row in tx.connection.execute(query, {"team": team_id})]
+
+
+def name_servers_of_guests(tx: Tx, team_id: str) -> Counter[str]:
+    """Return each value of the option ``nameserver`` with the number of guests that have it."""
+    return Counter(setting for setting in tx.connection.execute(_OF_GUESTS, {"team": team_id}).scalars() if setting)
+
+
+def name_servers_of_nodes(tx: Tx, team_id: str) -> list[list[str]]:
+    """Return the name servers of each node that has reported them; containers without the option use these too."""
+    return [servers for servers in tx.connection.execute(_OF_NODES, {"team": team_id}).scalars() if servers]
