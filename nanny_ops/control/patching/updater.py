@@ -112,6 +112,11 @@ def was_outage(report: PatchReport) -> bool:
     return bool(report.suspects) and report.suspects[0].name in cut_off
 
 
+def is_retry_due(status: Upkeep | None, broken_at: datetime) -> bool:
+    """Return whether a check has seen the guest so long after its last failure that a mended release is likely."""
+    return status is not None and status.looked_at is not None and status.looked_at - broken_at >= RETRY_AFTER
+
+
 def offered(status: Upkeep | None) -> set[tuple[str, str]]:
     """Return the newer releases that are known for the applications of a guest, as versions."""
     known = [item.status for item in application_status.of(status)]

@@ -88,6 +88,8 @@ def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     pending = _pending(tx, order)
     installed = _versions(_changes(tx, order.id)) if has_installed else set()
     unasked = {version for version in installed if not first_match(version[0], spec.include_held)}
+    # An updater that tells no version installs "the next" each time, which is no sign that the last one is gone.
+    unasked = {version for version in unasked if version[1] != updater.UNKNOWN_VERSION}
     undone: list[PackageChange] = []
     for number, patch in enumerate(patches):
         # A result that comes late has seen the target before that patch, and its own health check may yet fail it.
