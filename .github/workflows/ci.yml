@@ -82,6 +82,7 @@ jobs:
           - apt
           - assistant
           - api
+          - vm-kernel
     steps:
       - *git
       - *checkout

@@ -36,6 +36,8 @@ from nanny_ops.protocol.operation import Outcome
 CHUNK_SIZE = 256 * 1024
 #: Seconds between polls: while there is output, and at most.
 PAUSE, MAX_PAUSE = 1.0, 5.0
+#: A pause also lasts this many times as long as its poll, up to so many seconds: each poll slows a slow VM further.
+REST, MAX_REST = 3, 15.0
 #: Grace period in seconds for a VM that is stopped, as during a reboot, or a run that seems to be gone.
 STOPPED_GRACE, GONE_GRACE = 180.0, 10.0
 #: Transient errors.
@@ -137,7 +139,7 @@ class Session:
                 )
             pause = PAUSE if has_output else min(pause * 1.5, MAX_PAUSE)
             if state != ENDED:
-                self.sleep(pause)
+                self.sleep(max(pause, min(REST * (self.tick() - now), MAX_REST)))
 
     def _poll(self) -> tuple[int, bool]:
         """Relay new output; return the run's state and whether there was any."""

@@ -69,6 +69,8 @@ class Machine:
     rollback_outcome: str = "ok"
     #: The end that its node names for a reboot; an agent before 0.5.0 names none.
     reboot_end: str = ""
+    #: The pending changes that its next reboot applies.
+    pending_changes: list[str] = field(default_factory=list)
     #: By the kind of a job: the outcome and the end of its next ones, which are prevented and change nothing.
     prevented: dict[str, list[tuple[str, str]]] = field(default_factory=dict)
     probed_after_rollback: dict[str, Any] = field(default_factory=dict)
@@ -231,9 +233,17 @@ class SimulatedFleet:
                 tx,
                 agent,
                 placed.id,
-                RebootResult(outcome=machine.reboot_outcome, before="a", after="b", end=machine.reboot_end, claim="c"),
+                RebootResult(
+                    outcome=machine.reboot_outcome,
+                    before="a",
+                    after="b",
+                    end=machine.reboot_end,
+                    applied_changes=machine.pending_changes,
+                    claim="c",
+                ),
                 self.now,
             )
+            machine.pending_changes = []
             heard = update(proxmox_tables.reporters).where(proxmox_tables.reporters.c.agent_id == agent.id)
             self.later(20, lambda tx: tx.connection.execute(heard, {"heard_at": self.now}))
         elif job.kind == "rollback":

@@ -180,7 +180,7 @@ class Direct:
 
     def _ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         self.pve.before_request(method, path)
-        target = f"/api2/json/{quote(path, safe='/:@!')}?{urlencode(parameters)}"
+        target = f"/api2/json/{quote(path, safe='/:@!')}?{urlencode(parameters, doseq=True)}"
         request = Request(method, target, {"authorization": f"PVEAPIToken={self.token}=secret"}, b"")
         reply = self.pve.api.answer(self.node, request)
         if reply.status != 200:

@@ -1,4 +1,4 @@
-"""A mock of ``zfs list`` for snapshots, written from zfs-list(8) of OpenZFS 2.1; it has met no real ZFS.
+"""A mock of ``zfs list`` for snapshots and volumes, written from zfs-list(8) of OpenZFS 2.1; it has met no real ZFS.
 
 As a program it reads the snapshots from ``zfs.json`` beside it. It refuses any other command, and notes each call.
 """
@@ -33,6 +33,11 @@ class Zfs:
             self._rows.append(row)
         self._save()
 
+    def volume(self, name: str, *, written: int, refreservation: int) -> None:
+        """Make a volume."""
+        self._rows.append({"name": name, "written": written, "refreservation": refreservation})
+        self._save()
+
     def hold(self, dataset: str, name: str) -> None:
         """Do what ``zfs hold`` does."""
         next(row for row in self._rows if row["name"] == f"{dataset}@{name}")["userrefs"] = 1
@@ -53,17 +58,18 @@ def main(program: Path, command: str, *words: str) -> int:
         print(command, file=calls)
     pairs, (dataset,) = getopt.getopt(list(words), "Hpd:o:s:t:")
     options = dict(pairs)
-    if command != "list" or options["-t"] != "snapshot" or not {"-H", "-p"} <= options.keys():
-        sys.stderr.write("The mock only lists snapshots, without headers and with exact numbers.\n")
+    if command != "list" or options["-t"] not in ("snapshot", "volume") or not {"-H", "-p"} <= options.keys():
+        sys.stderr.write("The mock only lists snapshots or volumes, without headers and with exact numbers.\n")
         return 2
     rows = json.loads(program.with_suffix(".json").read_text())
     below = [row for row in rows if row["name"].startswith((f"{dataset}@", f"{dataset}/"))]
     if not below:
         sys.stderr.write(f"cannot open '{dataset}': dataset does not exist\n")
         return 1
-    for row in sorted(below, key=lambda row: row[options.get("-s", "name")]):
+    of_type = [row for row in below if ("@" in row["name"]) == (options["-t"] == "snapshot")]
+    for row in sorted(of_type, key=lambda row: row[options.get("-s", "name")]):
         # A snapshot is one level below its dataset.
-        if row["name"].removeprefix(dataset).count("/") + 1 <= int(options.get("-d", 1)):
+        if row["name"].removeprefix(dataset).replace("@", "/").count("/") <= int(options.get("-d", 1)):
             sys.stdout.write("\t".join(str(row[column]) for column in options["-o"].split(",")) + "\n")
     return 0
 

@@ -25,9 +25,11 @@ from nanny_ops.machine.jobs.restart_job import restart
 from nanny_ops.machine.procedure import access, probe_checks, target_query
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.system.shebang import parse
+from nanny_ops.machine.targets.agent_restriction import NEEDED
 from nanny_ops.machine.targets.script_run import RunResult, ScriptRun
 from nanny_ops.machine.targets.target import Call
 from nanny_ops.machine.targets.vm_exec import VmExec
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.probe import Probe
 from tests.machines.conftest import need_machines
@@ -38,9 +40,11 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.machine
 VMID = 201
 #: What somebody between here and the script might take for something of his own.
-WORDS = "two 'quoted' words $HOME ${X} $$ %h \\ \""
+WORDS = "two 'quoted' words $HOME ${X} $$ %h Grüße \\ \""
 SOCKET = "/var/lib/qga/qga.sock"
-UNIT = f"""[Service]
+UNIT = f"""[Unit]
+StartLimitIntervalSec=0
+[Service]
 ExecStartPre=/bin/rm -f {SOCKET}
 ExecStart=/usr/sbin/qemu-ga --method=unix-listen --path={SOCKET} --statedir=/var/lib/qga
 """
@@ -182,17 +186,30 @@ def test_an_interpreter_that_is_not_there_is_named(target: Qemu, tmp_path: Path)
     assert "fish" in verdict.reason
 
 
-def test_a_guest_agent_that_forbids_programs_is_named(target: Qemu, machine: SystemdMachine, tmp_path: Path) -> None:
-    settings = "[general]\nblock-rpcs=guest-exec\n"
-    machine.must("sh", "-c", f"mkdir -p /etc/qemu && printf '%s' '{settings}' >/etc/qemu/qemu-ga.conf")
+def with_setting(setting: str, target: Qemu, machine: SystemdMachine, directory: Path) -> RunResult:
+    machine.must("sh", "-c", f"mkdir -p /etc/qemu && printf '[general]\\n{setting}\\n' >/etc/qemu/qemu-ga.conf")
     restart_agent(machine)
     try:
-        verdict = carried_out(target, ordered("#!/bin/sh\necho '[]'\n", tmp_path), tmp_path)
+        return carried_out(target, ordered("#!/bin/sh\necho '[]'\n", directory), directory)
     finally:
         machine.must("rm", "/etc/qemu/qemu-ga.conf")
         restart_agent(machine)
+
+
+@pytest.mark.parametrize("command", ["guest-exec", "guest-file-write"])
+def test_a_guest_agent_that_forbids_programs_is_named(
+    target: Qemu, machine: SystemdMachine, tmp_path: Path, command: str
+) -> None:
+    verdict = with_setting(f"block-rpcs={command}", target, machine, tmp_path)
     assert verdict.outcome is Outcome.NO_GUEST_AGENT
-    assert "block-rpcs" in verdict.reason
+    assert verdict.end is StepEnd.AGENT_RESTRICTED
+
+
+@pytest.mark.parametrize("machine", ["trixie"], indirect=True)
+def test_the_advised_commands_suffice_in_an_allow_list(target: Qemu, machine: SystemdMachine, tmp_path: Path) -> None:
+    stock = "allow-rpcs=guest-sync,guest-ping,guest-info,guest-get-osinfo,guest-fsfreeze-status"
+    assert with_setting(stock, target, machine, tmp_path).end is StepEnd.AGENT_RESTRICTED
+    assert with_setting(",".join([stock, *NEEDED]), target, machine, tmp_path).outcome is Outcome.NOTHING_TO_DO
 
 
 @pytest.mark.one_debian

@@ -142,6 +142,7 @@ SHARDS = (
             *_tests("integration/control", "nginx", "legacy_api"),
         ),
     ),
+    Shard("vm-kernel", files=_tests("machines", "vm_kernel"), images=("bootable",), processes=1),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
 _REPEATS = [(place, shard) for shard in SHARDS for place in shard.repeats]

@@ -29,6 +29,8 @@ SENTENCES = {
     # A full stop would become a part of the last link.
     "release_notes": "Release notes: {names}",
     "restarted": "Restarted {names}.",
+    "applied_changes": "The reboot has applied pending changes of Proxmox VE: {names}.",
+    "pending_changes": "The required reboot will apply pending changes of Proxmox VE: {names}.",
     "to_restart": "Restart required: {names}.",
     "changed": "Also noticed: {names}.",
     "untested_installed": "Installed though no canary had that version: {names}.",
@@ -83,6 +85,8 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         "images_held": _images(report, "exception", "suspect"),
         "too_new": _images(report, "too_new"),
         "restarted": list(report.restarted),
+        "applied_changes": list(report.applied_changes),
+        "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
         "to_restart": [] if rebooted else report.to_restart(),
         "changed": report.changed_services(lost=False),
         "untested_installed": list(report.untested),

@@ -25,6 +25,7 @@ from nanny_ops.protocol.patch_report import (
     Suspect,
     restored,
 )
+from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.text.clock import age_seconds, parse_reported
 from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerdict, VerdictReason
 
@@ -40,6 +41,8 @@ _IMAGE_TROUBLE = frozenset(
     | {"not_pulled", "failed", "not_reached", "untested", "age_unknown", "not_kept", "damaged"}
 )
 _INSTALLED = frozenset({*GOOD, Outcome.PARTIAL})
+#: Ends of a guest that turns out to be left alone.
+_LEFT_ALONE = frozenset({StepEnd.APPLIANCE, StepEnd.AGENT_RESTRICTED})
 _ROLLBACKS = frozenset({Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED})
 #: Outcomes of a script that has run, and may have changed packages without listing them.
 _UNLISTED = frozenset({Outcome.SCRIPT_FAILED, Outcome.BAD_OUTPUT, Outcome.ROLLBACK_FAILED, Outcome.AGENT_ERROR})
@@ -170,6 +173,9 @@ def judge(facts: Facts) -> TargetVerdict:
         reasons.append(_reason("clone_left", patch.report.rehearsal.left))
     if patch.report.lock_left:
         reasons.append(_reason("lock_left", patch.report.lock_left))
+    changes = patch.report.applied_changes or patch.report.pending_changes
+    if changes and (patch.report.rolled_back or _was_rolled_back_by_order(facts)):
+        reasons.append(_reason("pending_discarded", f"They were: {pending_changes.listed(changes)}."))
     by_code = {reason.code: reason for reason in reasons}
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
@@ -187,7 +193,7 @@ def _has_happened(facts: Facts, patch: OrderFacts) -> bool:
     """Return whether the patch is what the verdict is about, and not an attempt that is repeated or was given up."""
     if patch.status in OPEN or (not patch.began and patch.outcome in {Outcome.CANCELLED, Outcome.EXPIRED}):
         return False
-    if facts.step == "patch" and patch.end is StepEnd.APPLIANCE:
+    if facts.step == "patch" and patch.end in _LEFT_ALONE:
         return False
     if facts.step != "patch" or facts.state in {"", "succeeded", "failed"}:
         return True
@@ -201,7 +207,7 @@ def _without_patch(facts: Facts) -> VerdictReason:
     if not state and patch is not None:
         if patch.status in OPEN:
             return _reason("running" if patch.status == Status.RUNNING else "queued")
-        is_skipped = patch.outcome == Outcome.CANCELLED or patch.end is StepEnd.APPLIANCE
+        is_skipped = patch.outcome == Outcome.CANCELLED or patch.end in _LEFT_ALONE
         return _reason("skipped" if is_skipped else patch.outcome, patch.reason)
     if state in {"", "pending", "running"}:
         return _reason("running" if state == "running" else "queued")
@@ -415,6 +421,10 @@ def _beside_packages(patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("application_not_updated", patch.updaters_obstacle)
 
 
+def _was_rolled_back_by_order(facts: Facts) -> bool:
+    return facts.rollback is not None and facts.rollback.end is StepEnd.ROLLED_BACK_UNCHECKED
+
+
 def _was_rebooted(facts: Facts) -> bool:
     return facts.reboot is not None and facts.reboot.status not in OPEN and facts.reboot.outcome in GOOD
 
@@ -443,6 +453,8 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     found = Breakage(what=what[:MAX_DETAIL])
     if evidence is not None:
         found = replace(found, subject=evidence.subject, line=evidence.line)
+    if changes := patch.report.suspected_changes:
+        return replace(found, changes=changes)
     untested = [Suspect(name=name, why="untested") for name in patch.report.untested]
     suspects = next((report.suspects for report in reports if report.suspects), untested)
     if not suspects:

@@ -1,8 +1,8 @@
 """A Debian 12 that boots from its own disk: GRUB, the cloud kernel, initramfs-tools, systemd and the guest agent.
 
 Debian's archive keeps two kernels. The older is installed, and the newer is offered by one of two repositories in the
-image: as it is, or with a hole in its file. Modules that the machine does not use are left out of both, because an
-emulator needs minutes to unpack and index them.
+image: as it is, or with a hole in its file. An emulator needs minutes to index modules and to make an initramfs. So
+both kernels lack the modules that the machine does not use, and the initramfs of the newer is made beforehand.
 """
 
 import hashlib
@@ -31,7 +31,7 @@ printf 'force-unsafe-io\npath-exclude=/usr/share/doc/*\npath-exclude=/usr/share/
 echo 'APT::Install-Recommends "false"; Acquire::Languages "none";' >/etc/apt/apt.conf.d/91lab
 echo "deb $1 bookworm main" >/etc/apt/sources.list
 apt-get -q update
-apt-get -qy install udev initramfs-tools zstd grub-pc-bin grub2-common lxc- openssh-server-
+apt-get -qy --purge --autoremove install udev initramfs-tools zstd grub-pc-bin grub2-common lxc- openssh-server- python3-
 printf 'MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nRESUME=none\nBUSYBOX=n\n' >/etc/initramfs-tools/conf.d/lab
 printf 'virtio_pci\nvirtio_blk\nvirtio_console\n' >/etc/initramfs-tools/modules
 echo '/dev/vda1 / ext4 defaults 0 0' >/etc/fstab
@@ -48,10 +48,16 @@ find old/lib new/lib -type d -empty -delete
 sed -i '/\.ko$/d' old/DEBIAN/md5sums new/DEBIAN/md5sums
 dpkg-deb -Znone --build old old.deb
 dpkg --install old.deb
+cp -a new/lib/modules/* /lib/modules && cp new/boot/config-* /boot
+mkinitramfs -o /srv/initrd "${2#linux-image-}"
+rm -r "/lib/modules/${2#linux-image-}" "/boot/config-${2#linux-image-}"
+printf '#!/bin/sh\ncp /srv/initrd "/boot/initrd.img-$1"\n' >/etc/kernel/postinst.d/initramfs-tools
+find /etc/grub.d /etc/cron.* -type f ! -name 00_header ! -name 10_linux -delete
 
 options='console=ttyS0 quiet mitigations=off nokaslr norandmaps cryptomgr.notests systemd.default_timeout_start_sec=600'
-printf 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_DISABLE_RECOVERY=true\nGRUB_CMDLINE_LINUX="%s"\n' "$options" \
+printf 'GRUB_TIMEOUT=0\nGRUB_TERMINAL=console\nGRUB_CMDLINE_LINUX="%s"\n' "$options" \
     >/etc/default/grub
+printf 'GRUB_DISABLE_RECOVERY=true\nGRUB_DISABLE_SUBMENU=true\n' >>/etc/default/grub
 mkdir -p /boot/grub
 cp -r /usr/lib/grub/i386-pc /boot/grub
 grub-mkimage -O i386-pc -o /boot/grub/i386-pc/core.img -p '(hd0,msdos1)/boot/grub' biosdisk part_msdos ext2

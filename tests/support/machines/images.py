@@ -23,6 +23,7 @@ from nanny_ops.lab.guests.service_image import service_image
 from nanny_ops.lab.images.image import cache_dir, debian_image
 from nanny_ops.lab.images.machine_image import machine_image
 from tests.diagnosis_faults.play import PACKAGES
+from tests.support.machines.bootable_image import bootable_image
 from tests.support.machines.manager_image import manager_image
 from tests.support.machines.release_image import release_image
 
@@ -44,6 +45,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "release": release_image,
     "upgrade-mail": lambda cache: load(FOLDER / "upgrades/mail.sh").image(cache),
     "kernel": boot_files,
+    "bootable": bootable_image,
     "diagnosis": lambda cache: machine_image(cache, "bookworm", more=PACKAGES),
 }
 #: What ``./run test rest`` boots; shards and ``./run test full`` need the others.

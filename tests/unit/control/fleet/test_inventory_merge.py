@@ -9,6 +9,8 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.events.fleet_events import Place
 from nanny_ops.control.fleet import inventory_merge
+from nanny_ops.control.fleet.installed import CHECK_DUE
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.inventory_store import Scope
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.protocol.pve.proxmox import LxcReport
@@ -78,3 +80,18 @@ def test_a_guest_that_a_token_may_not_see_any_more_is_unknown_until_it_is_seen_a
     assert site.stored()[102].unknown_since == first
     site.says("pve1", less(101, 102))
     assert site.stored()[102].unknown_since is None
+
+
+def test_a_vm_whose_system_becomes_known_is_checked_at_once(database: Database, now: datetime) -> None:
+    site = Site(database, now, nodes=("pve1",))
+    vm = site.add(201, "pve1", kind="qemu")
+    site.says("pve1")
+    stored = site.stored()[201]
+    refused = patch_status_store.Upkeep(stored.scope, "qemu:201", stored.team_id, tried_at=now, trouble="Not known.")
+    database.write_now(lambda tx: patch_status_store.put(tx, refused))
+    vm.extra["guest_agent"] = {"running": True, "os_id": "debian"}
+    site.says("pve1")
+    status = database.read_now(lambda tx: patch_status_store.find(tx, stored.scope, "qemu:201"))
+    assert status is not None
+    assert status.trouble == ""
+    assert status.body[CHECK_DUE]

@@ -205,3 +205,25 @@ def test_neither_an_appliance_nor_an_excluded_guest_is_in_no_schedule(database: 
     assert unscheduled() == ["lab (101)", "web (102)"]
     fleet.schedule(exclude={"tags": ["manual"]})
     assert unscheduled() == []
+
+
+@sqlite
+def test_a_restricted_guest_agent_is_a_finding_until_a_dry_run_passes(sim: SimulatedFleet) -> None:
+    def findings() -> list[str]:
+        found = sim.database.read_now(
+            lambda tx: list(fleet_checks.run(FleetView(tx, PERSON, Settings(), sim.now), TEAM))
+        )
+        return [item.name for item in found if item.kind == "restricted_agent" and item.detail]
+
+    sim.report("nas", kind="qemu", body=says("rocky"))
+    nas = sim.machines["nas"]
+    nas.outcome, nas.reported = "no_guest_agent", {"end": "agent_restricted"}
+    for _ in range(2):
+        key = sim.start()
+        sim.run(1200)
+        assert sim.get(key).state == "completed"
+    assert sim.begun().count("nas") == 1
+    assert findings() == ["nas (100)"]
+    check(sim)
+    assert row_of(sim, "nas").kept_by == ""
+    assert findings() == []

@@ -3,6 +3,7 @@
 from dataclasses import asdict, replace
 from typing import Any
 
+import msgspec
 import pytest
 from sqlalchemy import update
 
@@ -14,7 +15,8 @@ from nanny_ops.control.db.tables import core as core_tables
 from nanny_ops.control.db.tables import proxmox as proxmox_tables
 from nanny_ops.control.fleet import usage
 from nanny_ops.control.fleet.store import inventory_store, storage_store
-from nanny_ops.control.patching import forecast
+from nanny_ops.control.patching import batches, forecast
+from nanny_ops.control.patching.forecast import BACKUP_INSTEAD
 from nanny_ops.control.patching.forecast_protection import NOT_PATCHED, UNPROTECTED
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.schedules import forecast as schedule_forecast
@@ -22,6 +24,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import script_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED, BACKUP_FALLBACK, WAY_BACK_CHECK
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, JobToken, PolicyReport
+from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.pve.inventory import GuestUsage, InventoryReport, NodeUsage
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.rollout import PlannedTarget
@@ -321,3 +324,22 @@ def test_the_temporary_copy_of_a_container_needs_room(
     text = target.protection_gap + target.warning
     assert target.protection == protection
     assert says in text if says else not text
+
+
+def test_a_thick_zfs_volume_counts_with_the_claim_that_its_node_reports(node: ScheduledFleet) -> None:
+    set_up(node, {"storage": "pool", "type": "zfspool"}, zfs_snapshot_claims={"pool:vm-100-disk-0": 30 * GIB})
+    make_vm(node, "web1", "pool:base-900-disk-0/vm-100-disk-0,size=1010G")
+    assert planned(node, policy=PREFER).protection == "snapshot"
+
+
+def test_a_plan_names_pending_changes(node: ScheduledFleet) -> None:
+    node.report("web1", body=ROOT | {"pending_changes": ["cores: 4"]})
+    assert "(cores: 4); a reboot applies them, and a rollback" in planned(node, policy=PREFER, reboot="always").warning
+    assert "(cores: 4); a rollback discards them" in planned(node, policy=PREFER, reboot="never").warning
+
+
+def test_the_preview_of_a_batch_says_that_a_raw_disk_gets_a_backup(node: ScheduledFleet) -> None:
+    make_vm(node, "web1", "nas:100/vm-100-disk-0.raw,size=8G")
+    wanted = msgspec.convert({"order": INSTEAD, "select": {"names": ["web1"]}, "dry": True}, BatchRequest)
+    preview = batches.preview(node.database.read_now(lambda tx: batches.plan(tx, PERSON, wanted, "", node.now)))
+    assert [text for text in preview.warnings if text.endswith(BACKUP_INSTEAD)]

@@ -435,3 +435,10 @@ def test_a_guest_that_a_lock_keeps_from_its_start_is_not_blamed(tmp_path: Path) 
     rig.meanwhile = lambda: rig.pve.done("vzstart") and rig.pve.state.update(VMID, lock="backup")
     assert rig.reboot(300).end == StepEnd.OUT_OF_SIGHT
     assert len(rig.pve.done("vzstart")) == 1
+
+
+@pytest.mark.parametrize("kind", ["lxc", "qemu"])
+def test_a_reboot_names_the_pending_changes_that_it_applies(tmp_path: Path, kind: Kind) -> None:
+    rig = Rig(tmp_path, kind)
+    rig.guest.pending["cores"] = 4
+    assert rig.reboot().applied_changes == ["cores: 4"]

@@ -13,6 +13,7 @@ from nanny_ops.machine.procedure import protection_check
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.proxmox import snapshot
 from nanny_ops.machine.proxmox.power import Guest
+from tests.fakes.zfs import Zfs
 from tests.unit.machine.procedure.stage import Play, ended
 from tests.unit.machine.proxmox.recorded import Recorded
 
@@ -46,6 +47,13 @@ def test_the_room_for_a_snapshot_depends_on_the_pool_and_not_on_an_iso(
     check_snapshot(tmp_path / "1", node("qemu", enough, **options))
     with pytest.raises(SnapshotImpossible, match="Storage pool"):
         check_snapshot(tmp_path / "2", node("qemu", too_little, **options))
+
+
+def test_a_thick_zfs_volume_claims_only_what_it_has_written(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Zfs(tmp_path / "bin", monkeypatch).volume("tank/vm-101-disk-0", written=30 * GIB, refreservation=508 * GIB)
+    check_snapshot(tmp_path / "1", node("qemu", 72, type="zfspool", pool="tank"))
+    with pytest.raises(SnapshotImpossible, match="Storage pool"):
+        check_snapshot(tmp_path / "2", node("qemu", 70, type="zfspool", pool="tank"))
 
 
 def test_a_sleeping_share_does_not_switch_the_check_off(tmp_path: Path) -> None:

@@ -95,14 +95,15 @@ def test_unfinished_program_error_carries_its_pid() -> None:
     assert (late.value.details["pid"], time.now) == (166, pytest.approx(1020))
 
 
-def test_an_agent_that_restarts_has_forgotten_its_programs() -> None:
+@pytest.mark.parametrize("words", ["Invalid parameter 'pid'", "PID ld does not exist", "PID 166 does not exist"])
+def test_an_agent_that_restarts_has_forgotten_its_programs(words: str) -> None:
     api = Recorded().say(EXEC, {"pid": 166}, method="POST")
     api.say(
         STATUS,
         {"exited": 0},
         SILENT,
         refused(595, "Connection refused"),
-        refused(500, "Agent error: Invalid parameter 'pid'"),
+        refused(500, f"Agent error: {words}"),
     )
     with pytest.raises(errors.GuestProgramLost):
         run(api, VM, ["apt-get", "upgrade"], seconds=60, pace=Time().pace)
