@@ -19,22 +19,31 @@ _BROKEN_SERVICES: Rows = {
     "A restarted service runs, is idle, and listens on nothing; its start timeout counts if that is longer.": (SILENT,),
 }
 
-_DEGRADED_SERVICES: Rows = {
+_LOST_SERVICES: Rows = {
     "A page gives 403 or 404, is empty, or shows a program's error, PHP source or the server's welcome page.": (WRONG,),
     "A page gives 503, or fails on a server that passes requests to other machines.": (SILENT,),
-    "A Unix socket or UDP port is closed, or a port of a service that was not restarted.": (WRONG, SILENT),
-    "A server refuses a later step or shows a worse certificate, or a check of your own warns.": (WRONG,),
-    "Connections to a port wait, and nobody accepts them; or another process of a service is suspended.": (
+    "A restarted service lacks a Unix socket or UDP port, or another one a public TCP port below 10000.": (
         WRONG,
-        RETRYING,
+        SILENT,
     ),
-    "The clients of a restarted MQTT or AMQP broker, or all three or more of an unknown service, stay away.": (SILENT,),
-    "A service keeps writing new errors to the journal or to its log file in `/var/log`.": (RETRYING,),
-    "A service logs a [telling error](#telling-errors) that its log never had.": (ONCE_MORE,),
-    "A unit or timer is no longer enabled, a timer has stopped, or another unit has newly failed.": (ONCE_MORE,),
+    "A server refuses a later step, or shows a worse certificate.": (WRONG,),
+    "Connections to a port wait, and nobody accepts them; or a mount is gone.": (RETRYING,),
+    "A log has [refusals in place of its regular successes](#refused-requests).": (RETRYING, SILENT),
+    "A job that ran well within two minutes before the patch fails again and again.": (RETRYING,),
+    "An enabled timer or worker has stopped, an enabled unit has failed, or a unit is no longer enabled.": (ONCE_MORE,),
     "A running service fails its configuration test.": (ONCE_MORE,),
     "A service, socket, timer or cron job lacks its program, script, library, user or environment file.": (ONCE_MORE,),
     "A virtual environment or a native module would fail at [the next start](#the-next-start).": (ONCE_MORE,),
+}
+
+_DEGRADED_SERVICES: Rows = {
+    "Any other listener is closed, or a local one has another name.": (WRONG, RETRYING),
+    "A check of your own warns, or a process beside the main one of a service is suspended.": (WRONG,),
+    "A service keeps ending without a failure, or no longer logs its regular successes.": (RETRYING,),
+    "The clients of a restarted MQTT or AMQP broker, or all three or more of an unknown service, stay away.": (SILENT,),
+    "A service keeps writing new errors to the journal or to its log file in `/var/log`.": (RETRYING,),
+    "A service logs a [telling error](#telling-errors) that its log never had.": (ONCE_MORE,),
+    "A timer or worker has stopped while the update has enabled a new unit, or another job has failed.": (ONCE_MORE,),
 }
 
 _BROKEN_CONTAINERS: Rows = {
@@ -46,6 +55,11 @@ _BROKEN_CONTAINERS: Rows = {
     "A restarted container no longer listens behind a published port, or on any port.": (RETRYING, SILENT),
 }
 
+_LOST_CONTAINERS: Rows = {
+    "A container that was healthy is unhealthy, and none was restarted.": (RETRYING,),
+    "After an update of Docker, containerd or runc, a new container cannot be started.": (ONCE_MORE,),
+}
+
 _DEGRADED_CONTAINERS: Rows = {
     "A container without a restart policy went down with the engine; a rollback would not start it either.": (
         RETRYING,
@@ -54,14 +68,13 @@ _DEGRADED_CONTAINERS: Rows = {
         RETRYING,
         SILENT,
     ),
-    "After an update of Docker, containerd or runc, a new container cannot be started.": (ONCE_MORE,),
 }
 
 
-def _table(broken: Rows, degraded: Rows) -> str:
+def _table(broken: Rows, lost: Rows, degraded: Rows) -> str:
     rows = [
-        (difference, f"{' to '.join(map(str, seconds))} s", f"`{result}`")
-        for result, differences in (("broken", broken), ("degraded", degraded))
+        (difference, f"{' to '.join(map(str, seconds))} s", result)
+        for result, differences in (("`broken`", broken), ("lost function", lost), ("`degraded`", degraded))
         for difference, seconds in differences.items()
     ]
     return table(("difference", "counts after", "result"), rows)
@@ -69,9 +82,9 @@ def _table(broken: Rows, degraded: Rows) -> str:
 
 def services() -> str:
     """Return the table for services, ports and pages."""
-    return _table(_BROKEN_SERVICES, _DEGRADED_SERVICES)
+    return _table(_BROKEN_SERVICES, _LOST_SERVICES, _DEGRADED_SERVICES)
 
 
 def containers() -> str:
     """Return the table for Docker's containers."""
-    return _table(_BROKEN_CONTAINERS, _DEGRADED_CONTAINERS)
+    return _table(_BROKEN_CONTAINERS, _LOST_CONTAINERS, _DEGRADED_CONTAINERS)

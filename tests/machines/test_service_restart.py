@@ -11,6 +11,7 @@ from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.packages.note import read
+from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.machines.conftest import need_machines
 
@@ -63,6 +64,9 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
         machine.must("dpkg", "--unpack", "/root/shared.deb")  # replaces the library again, and stays unconfigured
         assert machine.run(["sh", "/root/apt.sh", *options]).exit_code == 6
         assert machine.must("sh", "-c", started).split() == after
+        lost = [f"{name}.service" for name in ("web", "corosync", "base", "mine", "listed", "once")]
+        assert machine.must(*restart.query(lost, ["mi*"]).argv).split() == ["web.service"]
+        assert set(after) - set(machine.must("sh", "-c", started).split()) == {after[0]}
 
     left = {"corosync.service": "protected", "once.service": "protected", "qemu:100": "protected"}
     left |= {"mine.service": "excepted", "sleep": "no_service", "dhcpcd.service": "protected"}

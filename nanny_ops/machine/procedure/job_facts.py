@@ -13,7 +13,7 @@ from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import Protection, SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.patch_report import Intake, Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.updater import Updater, UpdaterResult
@@ -221,6 +221,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: Of the last look, and those that went with its losses; see ``health/abilities.py``.
     abilities: dict[str, list[str]] = field(default_factory=dict)
     lost_abilities: dict[str, list[str]] = field(default_factory=dict)
+    #: The data that any look has seen the target take from outside.
+    intake: list[Intake] | None = None
     #: The rows of the profile and of the fetched pages, the result of the watch and its differences; see :meth:`at`.
     profile_before: list[str] = field(default_factory=list)
     profile_after: list[str] = field(default_factory=list)
@@ -361,6 +363,7 @@ ONLY_REPORTED = frozenset(
         "images_left",
         "dns_addresses",
         "leftovers",
+        "intake",
         "lock_left",
         "logs_at_repair",
         "lost_abilities",

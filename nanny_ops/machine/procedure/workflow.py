@@ -129,6 +129,7 @@ class Workflow:
             dns_addresses=facts.dns_addresses,
             connections=facts.connections,
             as_client=facts.as_client,
+            intake=facts.intake,
             evidence=facts.evidence,
             suspects=facts.suspects,
             applications=facts.applications,

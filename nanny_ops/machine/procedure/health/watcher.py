@@ -12,6 +12,7 @@ from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks, target_query
 from nanny_ops.machine.procedure.health import abilities, carrying, dns_port, evidence, fetching, look, result, shell
 from nanny_ops.machine.procedure.health import baseline as health_baseline
+from nanny_ops.machine.procedure.health.activity import intake
 from nanny_ops.machine.procedure.health.asking import caller, coverage, differences
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
@@ -88,6 +89,7 @@ class Watcher:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
             judgement.miss(str(error), context.pace.tick(), stopped=stopped)
         else:
+            intake.record(context, seen)
             may_start = self._may_start(seen)
             self._must_prove = self._must_prove and seen.proof != ""
             judgement.see(seen, context.pace.tick(), may_start=may_start)
@@ -120,6 +122,7 @@ class Watcher:
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
+        intake.record(self._context, seen)
         self._context.remember(abilities=abilities.of(seen), connections=seen.network.connections())
         if self._stage == "before":
             self.health = True, ""

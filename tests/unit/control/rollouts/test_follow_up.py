@@ -185,6 +185,15 @@ def test_a_rollback_that_its_job_could_not_check_is_checked(sim: SimulatedFleet,
     assert codes(sim, key, "db")[0] == code
 
 
+@pytest.mark.parametrize("undo_losses", [True, False])
+def test_a_loss_after_the_reboot_that_stays_clears_the_updates(sim: SimulatedFleet, db: Machine, undo_losses) -> None:
+    db.probed = db.probed_after_rollback = BROKEN
+    key = play(sim, reboot="always", policy=WATCHED | {"undo_losses": undo_losses})
+    assert kinds(sim) == ["apply", "reboot", "dry-run", "rollback", "dry-run"]
+    assert sim.jobs[2].order.request.get("undo_losses", False) is undo_losses
+    assert ("the updates are not its cause" in sim.targets(key)["db"].reason) is undo_losses
+
+
 def test_a_rollback_that_is_blocked_is_ordered_again(sim: SimulatedFleet, db: Machine) -> None:
     db.probed = BROKEN
     db.prevented = {"rollback": [("blocked", "")]}

@@ -57,6 +57,14 @@ def recorded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Recorded:
     return context_of
 
 
+@pytest.mark.parametrize(("version", "order"), [("7", ["site", "app", "zlib"]), ("2", ["app", "site", "zlib"])])
+def test_the_owner_of_the_named_file_goes_first_if_it_is_of_another_source(tmp_path: Path, version, order) -> None:
+    context = Play(tmp_path).context()
+    context.remember(suspects=[Suspect(name="site", version=version, why="named"), Suspect(name="zlib", why="library")])
+    stoppage.record(context, printed(APP_FAILED, tmp_path) + b'[{"name": "app", "version": "2"}]')
+    assert [one.name for one in context.journal.facts.suspects] == order
+
+
 @pytest.mark.parametrize("awk", AWK_OF.values())
 @pytest.mark.parametrize(("package", "line"), [("dovecot-core", DOVECOT), ("bind9", BIND)])
 def test_the_line_is_the_package_s_own(tmp_path: Path, awk: str, package: str, line: str) -> None:
