@@ -31,7 +31,8 @@ printf 'force-unsafe-io\npath-exclude=/usr/share/doc/*\npath-exclude=/usr/share/
 echo 'APT::Install-Recommends "false"; Acquire::Languages "none";' >/etc/apt/apt.conf.d/91lab
 echo "deb $1 bookworm main" >/etc/apt/sources.list
 apt-get -q update
-apt-get -qy --purge --autoremove install udev initramfs-tools zstd grub-pc-bin grub2-common lxc- openssh-server- python3-
+apt-get -qy --purge --autoremove install udev initramfs-tools zstd grub-pc-bin grub2-common \
+    lxc- openssh-server- python3-
 printf 'MODULES=list\nCOMPRESS=zstd\nCOMPRESSLEVEL=1\nRESUME=none\nBUSYBOX=n\n' >/etc/initramfs-tools/conf.d/lab
 printf 'virtio_pci\nvirtio_blk\nvirtio_console\n' >/etc/initramfs-tools/modules
 echo '/dev/vda1 / ext4 defaults 0 0' >/etc/fstab

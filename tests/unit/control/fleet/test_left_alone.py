@@ -223,6 +223,7 @@ def test_a_restricted_guest_agent_is_a_finding_until_a_dry_run_passes(sim: Simul
         sim.run(1200)
         assert sim.get(key).state == "completed"
     assert sim.begun().count("nas") == 1
+    assert row_of(sim, "nas").kept_by == "restricted_agent"
     assert findings() == ["nas (100)"]
     check(sim)
     assert row_of(sim, "nas").kept_by == ""

@@ -129,6 +129,19 @@ def test_a_guest_that_does_not_come_back_is_rolled_back_with_a_suspect(
     assert histories(sim)[0].search.held == [("base-files", "13.8+deb13u1")]
 
 
+@pytest.mark.parametrize("starts", [False, True])
+def test_pending_changes_are_suspected_before_any_package(sim: SimulatedFleet, db: Machine, starts: bool) -> None:
+    db.packages, db.pending_changes = {"base-files": "13.8"}, ["cores: 4"]
+    if starts:
+        db.probed = BROKEN
+    else:
+        db.reboot_outcome, db.reboot_end = "target_stopped", "did_not_start"
+    key = play(sim, reboot="always")
+    assert codes(sim, key, "db") == ["rolled_back", "pending_discarded"]
+    assert "cores: 4" in sim.targets(key)["db"].verdict.breakage.suspect
+    assert histories(sim)[0].suspects == []
+
+
 def test_without_a_snapshot_such_a_guest_is_reported_as_down(sim: SimulatedFleet, db: Machine) -> None:
     db.protection = Protection(kind="backup", name="local:backup/1")
     db.reboot_outcome = "target_lost"
