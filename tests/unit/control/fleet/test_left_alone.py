@@ -208,11 +208,9 @@ def test_neither_an_appliance_nor_an_excluded_guest_is_in_no_schedule(database: 
 
 
 @sqlite
-def test_a_restricted_guest_agent_is_a_finding_until_a_dry_run_passes(sim: SimulatedFleet) -> None:
+def test_a_restricted_guest_agent_is_a_finding_until_a_dry_run_passes(sim: SimulatedFleet, now: datetime) -> None:
     def findings() -> list[str]:
-        found = sim.database.read_now(
-            lambda tx: list(fleet_checks.run(FleetView(tx, PERSON, Settings(), sim.now), TEAM))
-        )
+        found = sim.database.read_now(lambda tx: list(fleet_checks.run(FleetView(tx, PERSON, Settings(), now), TEAM)))
         return [item.name for item in found if item.kind == "restricted_agent" and item.detail]
 
     sim.report("nas", kind="qemu", body=says("rocky"))
