@@ -10,8 +10,14 @@ NOT_UNDERSTOOD = (
     f"{UPDATE} has a form that nanny-ops does not understand, so it is not run. If it updates an application "
     f"without questions, link it in the guest: mkdir -p {FOLDER} && ln -s {UPDATE} {FOLDER}/NAME"
 )
-#: The packages of applications that have another name.
-_PACKAGES = {"plex": ("plexmediaserver",), "docker": ("docker-ce", "docker.io"), "mqtt": ("mosquitto",)}
+#: The packages of applications that have another name, and those that stand for a guest with only its system.
+_PACKAGES = {
+    "plex": ("plexmediaserver",),
+    "docker": ("docker-ce", "docker.io"),
+    "mqtt": ("mosquitto",),
+    "debian": ("base-files",),
+    "ubuntu": ("base-files",),
+}
 _ASSIGNMENT = re.compile(r"(?:^|[\s;])(\w+)=([^\s;]*)")
 _VARIABLE = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?-([^{}]*))?\})")
 _MAX_LINE = 2000

@@ -24,7 +24,8 @@ for modules in "$root/usr/local/lib/node_modules" "$root/usr/lib/node_modules"; 
     found "$(grep -o '"version" *: *"[^"]*"' "$modules/$name/package.json" | head -n 1 | cut -d '"' -f 4)"
 done
 if [ "$name" = pihole ]; then # each of its three parts has releases of its own
-    found "$(awk -F = '{ of[$1] = $2 } END { if (of["CORE_VERSION"]) print of["CORE_VERSION"] "/" of["WEB_VERSION"] "/" of["FTL_VERSION"] }' "$root/etc/pihole/versions")"
+    found "$(tr ' \r' '\n' <"$root/etc/pihole/versions" |
+        awk -F = '{ of[$1] = $2 } END { if (of["CORE_VERSION"]) print of["CORE_VERSION"] "/" of["WEB_VERSION"] "/" of["FTL_VERSION"] }')"
 fi
 for package in "$@"; do
     version=$(dpkg-query -W -f='package\t${Package}\t${Version}\t${db:Status-Status}\n' "$package" |

@@ -70,7 +70,7 @@ def judge(evidence: Evidence) -> UpdaterRun:
     has_declined = cause.why == "refused" or (evidence.ended.exit_code == 0 and cause.why in _BEFORE_ANY_CHANGE)
     is_idle = has_declined and not move and not packages and evidence.after is not None
     if evidence.old.package and is_idle:  # the application does not depend on the updater that has declined
-        result = replace(result, why="only_packages")
+        result = replace(result, why="only_packages", reason=f"Its updater has done nothing. {reason}"[:1024])
     return UpdaterRun(
         result=replace(result, old_version=old_version, version=version),
         has_ended=True,

@@ -73,7 +73,7 @@ def _split(line: str) -> tuple[str, str]:
 def _version_in(text: str) -> str:
     dotted = _DOTTED.search(text)
     other = _ALONE.fullmatch(text) or _ANNOUNCED.search(text)
-    if dotted and (other is None or dotted.start() < other.end()):
+    if dotted and (other is None or other[1].isdigit() or dotted.start() < other.end()):
         return dotted[0][:64]
     return other[1][:64] if other else ""
 

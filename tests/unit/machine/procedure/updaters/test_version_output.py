@@ -13,6 +13,7 @@ OUTPUTS = {
     "Version:      3.1.6\nCodename:     comte\nGo version:   go1.23.2\nOS/Arch:      linux/amd64": "3.1.6",
     "prometheus, version 2.54.1 (branch: HEAD, revision: e6cfa72)\n  go version: go1.22.6": "2.54.1",
     "minio version RELEASE.2024-10-13T13-34-11Z (commit-id=d10b)\nRuntime: go1.22.8": "RELEASE.2024-10-13T13-34-11Z",
+    "This is perl 5, version 36, subversion 0 (v5.36.0)": "v5.36.0",
     "nginx version: nginx/1.22.1": "1.22.1",
     "OpenSSH_9.2p1 Debian-2+deb12u6, OpenSSL 3.0.16 11 Feb 2025": "9.2p1",
     "go version go1.22.8 linux/amd64": "go1.22.8",
