@@ -11,9 +11,10 @@ link_indexes() { # from folder, to folder
 
 # apt-get prints "Err:" for each form of an index that a mirror lacks, and then tries the next form under the same number.
 # Print its output without the errors that a "Get:" or "Hit:" of that number has made good, and without their reasons.
+# Without a Release file it also asks for translations and the like, and ends each missing one with "Ign:".
 without_recovered() { # output of apt-get update
     awk '{ line[NR] = $0; split($1, word, ":"); kind[NR] = word[1]; number[NR] = word[2] }
-    /^(Get|Hit):[0-9]+ / { fetched[number[NR]] = NR }
+    /^(Get|Hit):[0-9]+ / || /^Ign:[0-9]+ / && !/ (Packages|(In)?Release)/ { fetched[number[NR]] = NR }
     END {
         for (i = 1; i <= NR; i++) {
             if (line[i] !~ /^ /) recovered = kind[i] == "Err" && fetched[number[i]] > i

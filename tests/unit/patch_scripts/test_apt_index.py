@@ -110,3 +110,9 @@ def test_an_error_counts_unless_its_number_is_fetched_afterwards(awk: Path, tmp_
     rest += [f"Err:31 {SITE} b/main amd64 Packages", "  Hash Sum mismatch", "Reading package lists..."]
     (tmp_path / "said").write_text("\n".join([*recovered, *rest, ""]))
     assert call(awk, ("apt_index",), 'without_recovered "$work/said"', tmp_path) == rest
+
+
+def test_missing_translations_of_a_local_repository_are_no_error(awk: Path, tmp_path: Path) -> None:
+    said = RECORDED / "update-without-release-3.0"
+    assert "Err:" in said.read_text()
+    assert "Err:" not in "".join(call(awk, ("apt_index",), f"without_recovered {said}", tmp_path))
