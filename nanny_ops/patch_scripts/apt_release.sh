@@ -20,6 +20,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*'
 . "${0%/*}/proxy.sh"
 . "${0%/*}/room.sh"
 . "${0%/*}/inventory.sh"
+. "${0%/*}/init_scripts.sh"
 . "${0%/*}/profile.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"

@@ -8,8 +8,11 @@ FOLDER = Path(__file__).parent
 SHARED = (
     "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "course.sh", "cause.sh", "rpm.sh",
     "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
+    "init_scripts.sh", "boot_devices.sh",
 )  # fmt: skip
 PARTS = "apt_*.sh"
+#: Lists the services of a target without systemd; the health check needs it too.
+INIT_SCRIPTS = FOLDER / "init_scripts.sh"
 #: The line that is replaced by a part; a script that runs from this folder reads the file instead.
 LINE = re.compile(rb'^\. "\$\{0%/\*\}/([a-z_]+)\.sh"\n', re.MULTILINE)
 #: The last line that :func:`next_boot_script` prints; without it, the check was cut off.
@@ -33,7 +36,7 @@ def release_script() -> bytes:
 def profile_script() -> str:
     """Return a script that only prints the profile of a target."""
     functions = (FOLDER / "profile.sh").read_text("ascii").partition("# --- for patch scripts only")[0]
-    return compact(f"{functions}list_profile")
+    return compact(f"{INIT_SCRIPTS.read_text('ascii')}{functions}list_profile")
 
 
 def appliance_function() -> str:
@@ -58,7 +61,8 @@ def _common_function(name: str) -> str:
 def next_boot_script() -> str:
     """Return a script that prints what the next boot of a target would lack, a problem on each line."""
     in_container = _common_function("in_container")
-    functions = "".join((FOLDER / name).read_text("ascii") for name in ("next_boot.sh", "boot_loader.sh"))
+    parts = ("next_boot.sh", "boot_loader.sh", "boot_devices.sh")
+    functions = "".join((FOLDER / name).read_text("ascii") for name in parts)
     run = f"{{ if read_kernels; then boot_problems; fi; echo {NEXT_BOOT_END}; }} | unaccepted"
     return compact(f"export LC_ALL=C\nroot=${{NANNY_ROOT:-}}\n{in_container}{functions}{run}")
 

@@ -2,7 +2,16 @@
 # Read which kernel the boot loader will start, and check that its entry is whole. A part of next_boot.sh, with its limits.
 
 # ---- Entries ---------------------------------------------------------------------------------------------------------
-# Each reader prints a line for an entry: 1 for the default or else 0, the path of the kernel, those of the initramfs.
+# Each reader prints a line for an entry: 1 for the default or else 0, its root= or else "-", the path of the kernel, and
+# those of the initramfs.
+
+# awk: the last root= counts, as for the kernel. A variable of GRUB after it may hold another.
+# shellcheck disable=SC2016
+awk_root='function read_root(    i) {
+    for (i = 2; i <= NF; i++) if ($i ~ /^root=/) option = $i; else if ($i ~ /^[$]/ && $i !~ /vt_handoff|tuned_params/) option = ""
+}
+function print_entry() { if (kernel != "") print is_default + 0, (option == "" ? "-" : option), kernel, files; kernel = files = option = "" }
+'
 
 grub_default() { # grub.cfg
     sed -n 's/^next_entry=//p' "${1%/*}/grubenv" 2>/dev/null | grep . && return
@@ -10,7 +19,7 @@ grub_default() { # grub.cfg
     case $2 in *saved_entry*) sed -n 's/^saved_entry=//p' "${1%/*}/grubenv" 2>/dev/null ;; *) echo "$2" ;; esac
 }
 grub_entries() { # grub.cfg
-    awk -v chosen="$(grub_default "$1")" 'function is(word, number,    quoted, count) {
+    awk -v chosen="$(grub_default "$1")" "$awk_root"'function is(word, number,    quoted, count) {
             for (count = split($0, quoted, /["\047]/); count > 1; count--) if (count % 2 == 0 && quoted[count] == word) return 1
             return word == number ""
         }
@@ -21,27 +30,27 @@ grub_entries() { # grub.cfg
             else is_default = is(level[1], outer++) && levels == 1
             in_entry = 1; kernel = files = ""
         }
-        $1 ~ /^linux(16|efi)?$/ { kernel = $2 }
+        $1 ~ /^linux(16|efi)?$/ { kernel = $2; read_root() }
         $1 ~ /^initrd(16|efi)?$/ { $1 = ""; files = $0 }
-        $1 == "}" { if (!in_entry) in_submenu = 0; else if (kernel != "") print is_default, kernel, files; in_entry = 0 }' "$1"
+        $1 == "}" { if (!in_entry) in_submenu = 0; else print_entry(); in_entry = 0 }' "$1"
 }
 bls_entries() { # folder, pattern of the default
-    printf '%s\n' "$1"/loader/entries/*.conf | sed 's/\.conf$//' | sort -V -r | while read -r entry; do
+    printf '%s\n' "$1"/loader/entries/*.conf | sed 's/\.conf$//' | sort_kernels -r | while read -r entry; do
         [ -f "$entry.conf" ] || continue
         # shellcheck disable=SC2254 # a pattern
         case ${entry##*/} in ${2%.conf}) is_default=1 ;; *) is_default=0 ;; esac
-        awk -v is_default="$is_default" '{ sub(/\r/, "") } $1 == "linux" { kernel = $2 } $1 == "initrd" { $1 = ""; files = files $0 }
-            END { if (kernel != "") print is_default, kernel, files }' "$entry.conf"
+        awk -v is_default="$is_default" "$awk_root"'{ sub(/\r/, "") } $1 == "linux" { kernel = $2 } $1 == "initrd" { $1 = ""; files = files $0 }
+            $1 == "options" { read_root() } END { print_entry() }' "$entry.conf"
     done
 }
 systemd_boot_entries() { # folder
     bls_entries "$1" "$(awk '$1 == "default" { print $2 }' "$1/loader/loader.conf" 2>/dev/null)"
 }
 extlinux_entries() { # file
-    awk 'function flush() { if (kernel != "") print is_default + 0, kernel, files; is_default = 0; kernel = files = "" }
+    awk "$awk_root"'function flush() { print_entry(); is_default = 0 }
         { word = tolower($1) } word == "label" { flush() } tolower($0) ~ /menu default/ { is_default = 1 }
         word == "linux" || word == "kernel" { kernel = $2 } word == "initrd" { files = $2; gsub(/,/, " ", files) }
-        END { flush() }' "$1"
+        word == "append" { read_root() } END { flush() }' "$1"
 }
 
 # Set "file" to a file of an entry, whose path may begin with a subvolume or a dataset. False if there is none.
@@ -53,11 +62,11 @@ find_entry_file() { # folder of the loader's files, path
 }
 # Put the version of its kernel before each entry.
 with_versions() { # folder
-    while read -r is_default path files; do
+    while read -r is_default option path files; do
         name=$path
         if find_entry_file "$1" "$path" && [ -L "$file" ]; then name=$(readlink "$file"); fi
         case ${name##*/} in vmlinuz-*) name=${name##*vmlinuz-} ;; *) name=$(basename "${name%/*}") ;; esac
-        echo "$name $is_default $path $files"
+        echo "$name $is_default $option $path $files"
     done | awk -v known="$(echo "$boot_kernels" | tr '\n' ' ')" '
         BEGIN { count = split(known, word, " "); for (i = 1; i < count; i += 2) version[word[i + 1]] = word[i] }
         $1 in version { $1 = version[$1] } { print }'
@@ -71,7 +80,7 @@ default_entry() {
 
 # Check "entries", and set "starts" to their kernel if it can be seen: the administrator may have chosen an older one.
 check_entries() { # folder of the loader's files, name of the loader, command that writes them
-    folder=$1 loader=$2
+    folder=$1 loader=$2 command=$3
     remedy="Run '$3'.$(room_advice "$1" 'Its partition')"
     if ! has_entry "$next"; then
         boot_problem loader "$loader has no entry for the kernel $next. $remedy"
@@ -80,14 +89,15 @@ check_entries() { # folder of the loader's files, name of the loader, command th
     fi
     # shellcheck disable=SC2046 # paths hold no blanks
     set -- $(default_entry)
-    starts=$1
-    shift 2
+    starts=$1 option=$3
+    shift 3
     # An update of TrueNAS is in another dataset, whose files cannot be seen from here.
     case $1 in *@/*) [ -d "$root/lib/modules/$starts" ] || { starts='' && return; } ;; esac
+    check_root_option "$option" "$loader" "$command"
     if [ -n "$(pinned_kernels)" ] && [ "$starts" != "$next" ]; then
         boot_problem loader "$loader would start the kernel $starts, not the pinned $next. $remedy"
     fi
-    if [ $# -eq 1 ] && echo "$entries" | awk -v running="$running" '$1 == running && NF > 3 { found = 1 } END { exit !found }'; then
+    if [ $# -eq 1 ] && echo "$entries" | awk -v running="$running" '$1 == running && NF > 4 { found = 1 } END { exit !found }'; then
         boot_problem loader "$loader would start the kernel $starts without an initramfs. $remedy"
     fi
     for path in "$@"; do
@@ -219,6 +229,7 @@ check_esp() { # UUID; the last line names the kernel that it starts
         entries=$(grub_entries grub/grub.cfg 2>/dev/null | with_versions .)
     fi
     check_entries . "The ESP $1" 'proxmox-boot-tool refresh'
+    check_efi_loaders "$1"
     echo "starts $starts"
 }
 # The firmware may start from any ESP that has a loader for its mode, UEFI or BIOS. The tool updates no others.

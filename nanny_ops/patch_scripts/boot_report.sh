@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # What a patch reports about kernels: what the next boot would lack, and the old ones that pile up.
-# It needs next_boot.sh, boot_loader.sh and room.sh.
+# It needs next_boot.sh, boot_loader.sh, boot_devices.sh and room.sh.
 
 # Print the newest kernel that a plan installs: its version for apt, and else the version of its package.
 planned_kernel() { # plan
@@ -9,7 +9,7 @@ planned_kernel() { # plan
             sub(/(-(un)?signed)?(:.*)?$/, "", $1); print $1
         }
         self != "apt.sh" && $1 ~ /^(kernel(-core|-default|-uek)?|linux(-lts|-zen|-hardened|-virt)?)(\.[a-z0-9_]+)?$/ { print $3 }
-    ' self="$self" "$1" | sort -V | tail -n 1
+    ' self="$self" "$1" | sort_kernels | tail -n 1
 }
 brings_headers() { # plan, kernel
     [ -d "$root/lib/modules/$2/build/include" ] || awk -F '\t' -v kernel="$2" '$3 == "" { next } { sub(/:.*/, "", $1) }
@@ -34,9 +34,10 @@ foreseen_problems() { # plan
     if [ -z "$coming" ] || $is_older || [ -n "$(pinned_kernels)" ]; then
         # These updates build the modules again, so only the check after the patch can tell.
         ! cut -f 1 "$1" | grep -q -E 'dkms|^(linux|proxmox|pve)-headers-|^kernel.*-devel' || return 0
-        if has_unchanged_esps; then check_kernel "$next"; else boot_problems; fi
+        if has_unchanged_esps; then check_kernel "$next"; check_fstab; else boot_problems; fi
         return
     fi
+    check_fstab
     short=$(lacks_room /boot "$(boot_needed 2 1)" 'a new kernel and its initramfs')
     [ -z "$short" ] || boot_problem initramfs "$short. Remove old kernels first."
     ! uses_boot_tool || in_each_esp check_esp_room
@@ -54,11 +55,26 @@ report_unused_modules() {
         note warning text "The DKMS module $package is not in use, and is not built for the kernel $next. If you need it, run 'dkms autoinstall -k $next'."
     done
 }
+# A loader that was written before the installed one was built gets no updates. It still boots, so this only warns.
+outdated_loader() { # name of the ESP
+    program=$(efi_loaders | tail -n 1) packaged=$root/usr/lib/grub/x86_64-efi/kernel.img
+    is_started_by_grub || packaged=$root/usr/lib/systemd/boot/efi/systemd-bootx64.efi
+    case $program in */grub* | */systemd-boot*) ;; *.EFI) ! grep -q MokListRT "$program" || return 0 ;; *) return 0 ;; esac
+    [ -f "$program" ] && [ -f "$packaged" ] || return 0
+    # FAT keeps local times.
+    [ $(($(stat -c %Y "$program") + 86400)) -lt "$(stat -c %Y "$packaged")" ] || return 0
+    echo "outdated $program in the ESP $1 is older than the installed boot loader, so updates do not reach it. $(loader_remedy)"
+}
+report_outdated_loaders() {
+    [ -d "$root/sys/firmware/efi" ] || return 0
+    if uses_boot_tool; then in_each_esp outdated_loader; else in_mounted_esp outdated_loader; fi | sed -n 's/^outdated //p' | notes warning text
+}
 # Print a warning for each problem; a dry run tells what they will be after its plan.
 report_next_boot() ( # plan
     read_kernels || exit 0
     if $dry_run; then foreseen_problems "$1"; else boot_problems; fi | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
     $dry_run || report_unused_modules
+    $dry_run || report_outdated_loaders
 )
 
 # Print the kernels that must stay: the running one, the next, and those that are chosen in proxmox-boot-tool or the loader.

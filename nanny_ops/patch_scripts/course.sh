@@ -181,7 +181,7 @@ newest_kernel() {
             if [ "$version" = "$(uname -r)" ] && [ "$kernels" = replaced ]; then version="$version~running"; fi
             echo "$version"
         fi
-    done | sort -V >"$work/kernels"
+    done | sort_kernels >"$work/kernels"
     sed -n 's/~running$//p' "$work/kernels" | grep . || tail -n 1 "$work/kernels"
 }
 

@@ -1,11 +1,12 @@
-# shellcheck shell=sh disable=SC2034,SC2154
+# shellcheck shell=sh disable=SC2034,SC2119,SC2120,SC2154
 # Compare what the running kernel uses with what the next boot has: modules, the initramfs, and the boot loader's entry.
-# boot_loader.sh reads the entries.
+# boot_loader.sh reads the entries, and boot_devices.sh the disks.
 # It only reads. Every patch script includes it, and a reboot runs it alone (see assembled.py), as one argument: for a
 # VM, that must stay below 64 KiB after URL encoding.
 #
 # A problem is a line with a name, a tab, and sentences that include the remedy. The name is that of a module, or else
-# "initramfs" or "loader". The administrator accepts a problem by writing its name into /etc/nanny-ops/next-boot-ignore.
+# "initramfs", "loader", "root" or "fstab". The administrator accepts a problem by writing its name into
+# /etc/nanny-ops/next-boot-ignore.
 
 boot_problem() { # name, sentences
     printf '%s\t%s\n' "$1" "$2"
@@ -16,6 +17,10 @@ has_program() {
 
 # ---- Kernels ---------------------------------------------------------------------------------------------------------
 
+# Sort by version. For rpm a number is newer than a word, so 553.16.1.el8 follows 553.el8; sort alone has it the other way.
+sort_kernels() { # options of sort
+    sed -E 's/\.((el|fc|amzn)[0-9])/.0.0.0.0.\1/g' | sort -V "$@" | sed -E 's/\.0\.0\.0\.0\.((el|fc|amzn)[0-9])/.\1/g'
+}
 # Print the installed kernels, the newest last: the version, and the suffix of its files in /boot. That is the version
 # again, except on Alpine and Arch, where a new kernel takes over the names of the old one.
 installed_kernels() (
@@ -27,11 +32,11 @@ installed_kernels() (
         elif [ -d "$tree/kernel" ] && [ -e "$root/boot/vmlinuz-${version##*-}" ]; then
             echo "$version ${version##*-}"
         fi
-    done | sort -V
+    done | sort_kernels
     for image in "$root"/boot/vmlinuz-[0-9]*.[0-9]*; do
         case $image in *.old | *.bak | *.dpkg-* | *.sig | *-x86_64) continue ;; esac
         [ ! -e "$image" ] || echo "${image##*/vmlinuz-} ${image##*/vmlinuz-}"
-    done | sort -V
+    done | sort_kernels
 )
 # Print the kernels that proxmox-boot-tool has pinned; the first one starts next.
 pinned_kernels() {
@@ -164,9 +169,18 @@ unserved_cards() { # version
         done | grep -q . || echo "$name"
     done
 }
+# Print "driver MODULE" for each module that has a driver, and "bound MODULE" if that has a device.
+driver_modules() {
+    for link in "$root"/sys/module/*/drivers/* "$root"/sys/module/*/drivers/*/*/driver; do
+        [ -e "$link" ] || continue
+        name=${link#"$root"/sys/module/}
+        case $link in */driver) echo "bound ${name%%/*}" ;; *) echo "driver ${name%%/*}" ;; esac
+    done
+}
 # Print the loaded modules that a kernel lacks, and that matter. Linux renames and merges helpers in each release, so a
 # module of its own counts only if it drives disks, a network, a GPU or a file system, and no other has one of its aliases.
-# Nor does a helper of a module that stays, or a file system that nothing uses: os-prober loads all of them.
+# Nor does a helper of a module that stays, or a module that is idle: os-prober loads all file systems, and mdadm all RAID
+# levels. A virtual network device holds no reference to its module, which therefore never counts as idle.
 # A module from elsewhere counts unless it is a live patch, or a program loads it from outside /lib/modules.
 lacking_modules() { # version
     {
@@ -175,6 +189,7 @@ lacking_modules() { # version
         sed 's/^alias/next-alias/' "$root/lib/modules/$1/modules.alias"
         sed 's/^alias/running-alias/' "$root/lib/modules/$running/modules.alias"
         sed 's/^/mounted /' "$root/proc/mounts"
+        driver_modules
         sed 's/^/loaded /' "$root/proc/modules"
     } 2>/dev/null | awk '
         $1 == "next" { has[$2] = 1 }
@@ -182,8 +197,13 @@ lacking_modules() { # version
         $1 == "next-alias" { served[$2] = 1; name = $2; gsub(/-/, "_", name); has[name] = 1 }
         $1 == "running-alias" && ($2 in served) { renamed[$3] = 1 }
         $1 == "mounted" { mounted[$4] = 1 }
+        $1 == "driver" || $1 == "bound" { devices[$2] = $1 }
         $1 != "loaded" || ($2 in has) || $NF ~ /^\(.*K/ { next }
-        $4 == 0 && path[$2] ~ /kernel\/fs\// && !($2 in mounted) { next }
+        !($2 in mounted) && devices[$2] != "bound" && (path[$2] ~ /kernel\/fs\// || path[$2] ~ /kernel\/drivers\// && $NF !~ /^\(.*[OP]/) {
+            references = $4
+            for (count = split($5, user, ","); count > 0; count--) references -= (user[count] in idle)
+            if (references <= 0 && (path[$2] !~ /drivers\/net\// || devices[$2] != "" || $4 > 0)) { idle[$2] = 1; next }
+        }
         {
             # The kernel lists a module after those that use it.
             for (count = split($5, user, ","); count > 0; count--) if ((user[count] in has) || (user[count] in helper)) { helper[$2] = 1; next }
@@ -284,6 +304,7 @@ check_initramfs() { # version
     code=$?
     if [ "$code" -eq 0 ]; then
         gap=$(echo "$listed" | initramfs_gap "$1")
+        [ -n "$gap" ] || gap=$(lacking_disk_driver "$listed" "$proven" | sed 's/.*/lacks the module & for the root disk/')
         [ -z "$gap" ] || bad_initramfs "$1" "$gap"
     elif [ "$code" -eq 1 ] && { [ -z "$proven" ] || list_initramfs "$proven" >/dev/null; }; then
         bad_initramfs "$1" 'is truncated or damaged'
@@ -327,5 +348,7 @@ boot_problems() { # after read_kernels
         starts=${boot_kernels:+$next}
         if find_loader; then check_entries "$folder" "$loader" "$command"; fi
         check_kernel "$starts"
+        in_mounted_esp check_efi_loaders
     fi
+    check_fstab
 }

@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154,SC2016
 # List what a target serves, without what comes and goes by itself. The probe "services" and investigations run
-# list_profile alone, so it needs nothing of the other parts.
+# list_profile alone, so it needs no other part than init_scripts.sh.
 #
 # A row is "KIND NAME STATE PROGRAM UNIT", with "-" for what is unknown:
-#   service  running, starting, on_demand (it may end when idle), failed, or job_failed; without systemd, from PID files
+#   service  running, starting, on_demand (it may end when idle), failed, or job_failed
 #   timer    running
 #   port     tcp/80 or udp/53, and its addresses
 #   socket   the path of a Unix socket
@@ -69,6 +69,12 @@ BEGIN {
 }
 /^[A-Za-z]+=/ { key = $0; sub(/=.*/, "", key); has[key] = substr($0, length(key) + 2); next }
 $0 == "" { end_unit(); next }
+$1 == "process" { unit[$2] = $3; next }
+$1 == "service" {
+    state = $3 ~ /crashed|failed/ ? "failed" : $3 ~ /starting|respawning/ ? "starting" : $3
+    if (state ~ /running|starting|failed/ && $2 !~ incidental) add("service", $2, state, $4)
+    next
+}
 $1 == "end" { identity = word($2); next }
 /^([0-9]+|self)\/fd:$/ { pid = $0 + 0; next }
 /^l.* socket:\[[0-9]+\]$/ {
@@ -86,11 +92,7 @@ file ~ /^[0-9]+\/cgroup$/ {
     if ($0 ~ /\/user\.slice\//) of_session[file + 0] = 1
     else if (systemd && sub(/\.service(\/.*)?$/, ".service") && sub(/.*\//, "")) unit[file + 0] = $0
 }
-file ~ /\.pid$/ && program[$1] != "" {
-    name = file; sub(/\.pid$/, "", name); sub(/^\.\.\/run\/(supervise-)?/, "", name); running[name] = $1
-    if (split(name, part, "/") == 2 && index(part[2], part[1]) == 1) name = part[2]
-    if (!systemd && name !~ incidental) { unit[$1] = name; add("service", name, "running", $1) }
-}
+file ~ /\.pid$/ && program[$1] != "" { running[substr(file, 8, length(file) - 11)] = $1 }
 file ~ /postgresql\.conf$/ {
     split(file, part, "/"); name = part[4] "/" part[5]; pid = running["postgresql/" part[4] "-" part[5]] ""
     if (sub(/^[ \t]*port[^0-9]*/, "") && pid != "") add("cluster", name, $0 + 0, pid)
@@ -123,8 +125,8 @@ END {
 # shellcheck disable=SC2013,SC2086 # these paths hold no blanks
 list_profile() (
     cd -P "${root:-}/proc" 2>/dev/null && [ -r net/tcp ] || exit 0
-    systemd=0 pid_files='../run/*.pid ../run/*/*.pid' guests=':/lxc(/|\.payload)' files='' folders=''
-    [ ! -d ../run/systemd/system ] || systemd=1 pid_files='../run/postgresql/*.pid'
+    systemd=0 guests=':/lxc(/|\.payload)' files='' folders=''
+    [ ! -d ../run/systemd/system ] || systemd=1
     {
         # A node has the processes of its containers too, but not their sockets.
         while read -r group; do case $group in *:/lxc*) guests='^$' ;; esac; done <1/cgroup
@@ -132,10 +134,11 @@ list_profile() (
             files="$files $file ${file%/*}/stat" folders="$folders ${file%/*}/fd"
         done
         timeout 20 grep -s -H -E '^0::|name=systemd:|^[0-9]+ \(|^ *[0-9]+$|^[[:space:]]*(port|data_directory)[ =]' \
-            $files $pid_files ../etc/postgresql/*/*/postgresql.conf
+            $files ../run/postgresql/*.pid ../etc/postgresql/*/*/postgresql.conf
         [ $? -lt 124 ] || exit
         [ $systemd = 0 ] || timeout 20 systemctl show --state=running,waiting,activating,reloading,failed \
             -p Id,Type,ActiveState,SubState,Result,UnitFileState,TriggeredBy,Transient,BusName,MainPID '*.service' '*.timer' || exit
+        [ $systemd = 1 ] || script_services || exit
         echo
         timeout 20 ls -ln self/fd $folders
         [ $? -lt 124 ] || exit

@@ -8,7 +8,7 @@
 # leave out the files that contain no line of $work/stems.
 
 # Services whose restart would cut off a login, the network, a storage, a cluster, other workloads, or this very job.
-protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local cron-* apt-daily* unattended-upgrades
+protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local local cron-* apt-daily* unattended-upgrades
     dnf-automatic* packagekit gdm* kdm nodm sddm wdm xdm lightdm slim lxdm greetd xrdp* mythtv-backend
     network* NetworkManager* ModemManager wpa_supplicant* ifup* openvswitch* ovs* bluetooth* bird* quagga* frr* keepalived
     systemd-networkd dhcpcd* dhclient* connman iwd ppp* firewalld proxmox-firewall
@@ -56,19 +56,36 @@ name_processes() {
             */qemu.slice/*.scope/*) name=${group%%.scope*} name=qemu:${name##*/} kind=vm ;;
             */user@*.service/*) name=${group%%.service*} name=${name##*/}.service kind=unit ;;
             *.service/*) name=${group%.service*} name=${name##*/}.service kind=unit ;;
-            */openrc.*) name=${group#*/openrc.} kind=process ;;
             *)
-                case $above in *" $pid "*) continue ;; esac
-                name=$(tr '\t' ' ' 2>/dev/null <"$root/proc/$pid/comm") kind=process ;;
+                name=$(sed -n "s/^process $pid //p" "$work/script-services") kind=process
+                if [ ! -f "$root/etc/init.d/$name" ]; then
+                    case $above in *" $pid "*) continue ;; esac
+                    name=$(tr '\t' ' ' 2>/dev/null <"$root/proc/$pid/comm")
+                fi ;;
         esac
         [ -z "$name" ] || printf '%s\t%s\t%s\n' "$pid" "$name" "$kind"
     done
 }
 
+# Print pid and file for each service of OpenRC whose program or script is newer than its start. An interpreter does not
+# map its script, and the packages of apk restart nothing. The files in other places are the admin's own.
+replaced_scripts() {
+    grep '^service [^ ]* running ' "$work/script-services" | while read -r _ _ _ pid _ _ _ _ stamp command script; do
+        for file in "$command" "$script"; do
+            case $file in /usr/local/*) continue ;; /usr/*) [ -f "$root$file" ] || continue ;; *) continue ;; esac
+            if [ "$(stat -L -c %Z "$root$file")" -gt "$(stat -c %Y "$root$stamp")" ]; then printf '%s\t%s\n' "$pid" "$file"; fi
+        done
+    done 2>/dev/null
+}
+
 # Write $work/mapped (pid, replaced file), $work/processes (pid, name, kind), and the names to $work/stale.
 find_stale() {
-    grep -H -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
-        sed -n "s|^.*/proc/\([0-9]*\)/maps:[^/]*\(/.*\) (deleted)\$|\1$tab\2|p" | sort -u >"$work/mapped"
+    { [ -d "$root/run/systemd/system" ] || script_services; } >"$work/script-services"
+    {
+        grep -H -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
+            sed -n "s|^.*/proc/\([0-9]*\)/maps:[^/]*\(/.*\) (deleted)\$|\1$tab\2|p"
+        replaced_scripts
+    } | sort -u >"$work/mapped"
     cut -f 1 "$work/mapped" | uniq | name_processes >"$work/processes"
     cut -f 2 "$work/processes" | sort -u >"$work/stale"
 }
@@ -178,7 +195,9 @@ why_not_restarted() { # name, kind
 
 # The output goes to a file, since a daemon may keep a pipe open; its own session keeps it alive if this job is ended.
 restart_service() { # name
-    if [ ! -d "$root/run/systemd/system" ]; then
+    if [ -e "$root/run/openrc/softlevel" ]; then # it would take along all that need the service, also the protected ones
+        set -- setsid rc-service --nodeps "$1" restart
+    elif [ ! -d "$root/run/systemd/system" ]; then
         set -- setsid "$root/etc/init.d/$1" restart
     elif service_among "$1" "$reloaded"; then
         set -- systemctl try-reload-or-restart -- "$1"
@@ -200,9 +219,10 @@ stays_up() { # name
     fi
 }
 
-# Print the lines of stdin, which begin with a name, so that each service follows those that systemd starts before it.
+# Print the lines of stdin, which begin with a name, so that each service follows those that a boot starts before it.
 in_start_order() {
-    : >"$work/order"
+    awk -F "'" '/_service=/ { printf "\n\nId=%s\nAfter=", $2 } /_(ineed|iwant|iuse|iafter|providedby)_/ { printf " %s", $2 }' \
+        "$root/run/openrc/deptree" >"$work/order" 2>/dev/null
     [ ! -d "$root/run/systemd/system" ] || systemctl show -p Id,After '*.service' '*.target' >"$work/order" 2>/dev/null </dev/null
     awk -F '\t' 'function visit(name,    earlier, count, i) {
             if (visited[name]++) return

@@ -100,6 +100,7 @@ class BootDisk:
 
     def shell(self, text: str, shell: Sequence[str] = ("dash",)) -> str:
         environment = {"PATH": f"{self.folder}/bin:{path_for(shell)}", "NANNY_ROOT": os.fspath(self.root)}
+        text = f"uname() {{ {self.folder}/bin/uname; }}\n{text}"  # Debian's BusyBox prefers its own to that in the PATH
         done = run([*shell, "-c", text], timeout=TIME_LIMIT, env=environment)
         assert done.stderr == b""
         return done.stdout.decode()

@@ -39,6 +39,10 @@ _REASON = re.compile(
     r"|(?-i:\bE[A-Z]{4,}\b(?<!ERROR)(?<!EMERG)(?<!ENGINE))"
 )
 _MILD = re.compile(r"(?i)\b(?:warn|warning|\w+Warning|notice|note|info|debug)\b|\[[WI]\]|deprecat")
+#: How OpenRC reports the end of a supervised process, and that it has given up.
+_OPENRC_EXIT = r"\S+, pid \d+, (?:exited with return code [1-9]|terminated by signal)"
+_OPENRC_FAILURE = r"respawned .* too many times|ERROR: \S+ failed to st|(?:start-stop-daemon: )?failed to start \S+$"
+_EXIT = re.compile(rf"Main process exited|{_OPENRC_EXIT}")
 #: Lines that only announce a reason or report the end, or that every working server logs.
 _EMPTY = re.compile(
     r"(?i)Failed to start \S+(?:\.service| - )|Failed with result|Failed to start [^:]*\.$|process exited|^Traceback"
@@ -46,15 +50,17 @@ _EMPTY = re.compile(
     r"|^see .* for details|during handling of|the above exception|\b0 (?:errors|fail)|favicon\.ico|robots\.txt"
     r"|^(?:Start|Stopp)(?:ed|ing) \S+\.service(?: - |\.*$)|^\*{3} FATAL CONFIG FILE ERROR"
     r"|(?:Fatal errors|Error\(s\)) found in configuration"
+    rf"|^(?:{_OPENRC_FAILURE})|no matching processes found$"
 )
 #: What stray visitors cause too, so that it is at most a warning.
 _STRAY = re.compile(
     r'(?i)(?:open|stat)\(\) "[^"]*" failed \(2: .*client: |script .* not found or unable|File does not exist: '
     r"|SSL_(?:do_handshake|read)(?!.*upstream)|invalid user .* port |kex_exchange_identification"
 )
-#: The lines of systemd in a log that names no sources, except those on why it could not run a program.
-_OF_SYSTEMD = re.compile(
+#: The lines of the init system in a log that names no sources, except those on why it could not run a program.
+_OF_INIT = re.compile(
     r"(Start|Stopp|Reload)(ing|ed) |Failed to start |Reload failed |\S+\.service: (?!Failed (at|to))"
+    rf"|{_OPENRC_EXIT}|{_OPENRC_FAILURE}|stopping \S+, pid |killed \d+ processes|Will stop |Sending signal \d+ to PID"
 )
 #: What databases and others log, often as an error, when they are merely restarted.
 _OF_RESTART = re.compile(r"administrator command|system is (starting up|shutting down)|SIGTERM|signal 15")
@@ -155,9 +161,9 @@ def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: boo
     lines, exits = [], []
     for text in texts:
         is_new = _shape(text) not in known
-        if _OF_SYSTEMD.match(text):
+        if _OF_INIT.match(text):
             lines.append(LogLine("systemd", text))  # old or new, it divides the log into runs
-            if is_new and "Main process exited" in text:
+            if is_new and _EXIT.search(text):
                 exits.append(text)
         elif is_new and not _OF_RESTART.search(text):
             lines.append(LogLine("", text))

@@ -1,6 +1,8 @@
 """What the next boot lacks is named, and a sound machine raises no alarm."""
 
+import os
 import shutil
+import struct
 from pathlib import Path
 from urllib.parse import quote_plus
 
@@ -10,9 +12,11 @@ from nanny_ops.machine.packages import note
 from nanny_ops.patch_scripts.assembled import FOLDER, next_boot_script
 from nanny_ops.protocol.patch_report import Caution
 from tests.fakes.boot_disk import NETWORK, NEW, OLD, BootDisk, grub_menu, initramfs
+from tests.support.shells import SHELLS
 
 GRUB = "boot/grub/grub.cfg"
 NEWER = "6.17.2-1-pve"
+each_shell = pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
 
 
 @pytest.fixture
@@ -30,7 +34,8 @@ def disk(tmp_path: Path) -> BootDisk:
 def printed(disk: BootDisk, call: str, plan: str = "") -> str:
     """Return what a function prints in a dry run of apt.sh."""
     (disk.folder / "plan").write_text(plan)
-    parts = "".join(f". {FOLDER}/{name}.sh\n" for name in ("common", "room", "next_boot", "boot_loader", "boot_report"))
+    names = ("common", "room", "next_boot", "boot_loader", "boot_devices", "boot_report")
+    parts = "".join(f". {FOLDER}/{name}.sh\n" for name in names)
     return disk.shell(f"{parts}trap - EXIT; self=apt.sh dry_run=true work={disk.folder}; {call} $work/plan")
 
 
@@ -331,3 +336,113 @@ def test_old_kernels_are_named_without_those_that_must_stay(disk: BootDisk) -> N
     disk.write("etc/kernel/proxmox-boot-pin", "6.8.2-1-pve\n")
     (caution,) = reported(disk, "report_old_kernels")
     assert (caution.code, caution.subject) == ("old_kernels", "6.8.1-1-pve, 6.8.3-1-pve")
+
+
+def test_the_first_kernel_of_a_rhel_release_is_older_than_its_updates(tmp_path: Path) -> None:
+    first, update = "4.18.0-553.el8_10.x86_64", "4.18.0-553.16.1.el8_10.x86_64"
+    disk = BootDisk(tmp_path, running=update)
+    disk.kernel(first)
+    disk.kernel(update)
+    assert printed(disk, f". {FOLDER}/course.sh; kernels=beside; next_kernel; newest_kernel").split() == [update] * 2
+
+
+@each_shell
+def test_a_loaded_module_counts_only_with_an_array_or_a_device(disk: BootDisk, its_shell: list[str]) -> None:
+    disk.modules(OLD, [f"kernel/drivers/{path}.ko" for path in ("md/linear", "md/multipath", "net/card", "net/helper")])
+    loaded = "linear 1 {} - Live 0x0\nmultipath 1 0 - Live 0x0\ncard 1 0 - Live 0x0\nhelper 1 1 card, Live 0x0\n"
+    disk.write("proc/modules", loaded.format(0))
+    disk.write("sys/module/card/drivers/pci:card/bind")
+    assert disk.problems(its_shell) == {}
+    disk.write("proc/modules", loaded.format(1))
+    disk.link("sys/module/card/drivers/pci:card/0000:00:12.0/driver", "..")
+    assert sorted(disk.problems(its_shell)) == ["card", "helper", "linear"]
+
+
+@pytest.mark.parametrize("mount", ["/dev/sda1 / ext4", "/dev/mapper/root / ext4", "rpool/ROOT/pve-1 / zfs"])
+def test_the_initramfs_needs_the_driver_of_the_root_disk(disk: BootDisk, mount: str) -> None:
+    driver = "kernel/drivers/scsi/virtio_scsi.ko"
+    disk.write("proc/mounts", f"{mount} rw 0 0\n")
+    disk.program("zpool", r"printf 'rpool\t9G\n\t/dev/sda1\t9G\n'")
+    disk.link("dev/mapper/root", "../dm-0")
+    disk.write("sys/class/block/dm-0/slaves/sda1")
+    disk.write("sys/devices/virtio2/host2/block/sda/sda1/partition")
+    disk.link("sys/class/block/sda1", "../../devices/virtio2/host2/block/sda/sda1")
+    disk.link("sys/devices/virtio2/driver/module", "../../module/virtio_scsi")
+    disk.modules(OLD, [driver])
+    disk.modules(NEW, [driver])
+    assert disk.problems() == {}  # it has booted without
+    disk.write(f"boot/initrd.img-{OLD}", initramfs("init", f"lib/modules/{OLD}/{driver}"))
+    assert "virtio_scsi for the root disk" in disk.problems()["initramfs"]
+    (disk.root / f"lib/modules/{NEW}/{driver}").unlink()
+    disk.write(f"lib/modules/{NEW}/modules.builtin", f"{driver}\n")
+    assert disk.problems() == {}
+    disk.modules(NEW, [driver])
+    disk.write(f"boot/initrd.img-{NEW}", initramfs("init", f"lib/modules/{NEW}/{driver}.xz"))
+    assert disk.problems() == {}
+
+
+@pytest.mark.parametrize(
+    ("options", "problems"),
+    [
+        ("root=UUID=ab-12", []),
+        ("root=ZFS=/ROOT/pve-1 root=ZFS=rpool/ROOT/pve-1", []),
+        ("root=UUID=${uuid}", []),
+        ("root=/dev/nfs", []),
+        ("root=UUID=cd-34", ["root"]),
+        ("root=/dev/mapper/pve-rot", ["root"]),
+        ("root=ZFS=rpool/ROOT/pve-2", ["root"]),
+    ],
+)
+def test_root_must_name_a_device(disk: BootDisk, options: str, problems: list[str]) -> None:
+    disk.write("dev/disk/by-uuid/ab-12")
+    disk.program("zfs", '[ "$2" = rpool/ROOT/pve-1 ] || { echo "cannot open $2: dataset does not exist" >&2; exit 1; }')
+    disk.write(GRUB, grub_menu(NEW, OLD).replace(" ro\n", f" {options} ro\n"))
+    assert list(disk.problems()) == problems
+    disk.write("etc/kernel/proxmox-boot-uuids", "AAAA-0001\n")
+    add_esp(disk, "AAAA-0001", NEW, has_grub=False)
+    entry = disk.root / f"AAAA-0001/loader/entries/proxmox-{NEW}.conf"
+    entry.write_text(f"{entry.read_text()}options {options}\n")
+    assert list(disk.problems()) == problems
+
+
+@each_shell
+def test_fstab_counts_only_where_a_missing_disk_stops_the_boot(disk: BootDisk, its_shell: list[str]) -> None:
+    harmless = """UUID="ab-12" /srv ext4 defaults
+        #UUID=gone /old ext4 defaults
+        UUID=gone none swap sw
+        UUID=gone /usb ext4 defaults,nofail\r
+        /dev/sr0 /media/cdrom udf,iso9660 user,noauto
+        /dev/sdx /iscsi xfs _netdev
+        /dev/sdy /late xfs x-systemd.automount
+        /dev/mapper/vault /vault ext4 defaults
+        LABEL=My\\040Disk /mine ext4 defaults
+        nas:/export /nas nfs defaults
+        //nas/share /share cifs defaults
+        tank/data /data zfs defaults
+    """
+    disk.write("dev/disk/by-uuid/ab-12")
+    disk.write("etc/crypttab", "vault UUID=ab-12 none\n")
+    disk.write("etc/fstab", harmless)
+    assert disk.problems(its_shell) == {}
+    disk.write("etc/fstab", f"{harmless}UUID=gone /backup ext4 defaults 0 2")
+    assert "/backup" in disk.problems(its_shell)["fstab"]
+
+
+@each_shell
+def test_only_the_efi_loaders_in_use_must_be_whole(disk: BootDisk, its_shell: list[str]) -> None:
+    # The headers of DOS and PE, and one section of 512 bytes at 512.
+    program = struct.pack("<2s58xI4s2xH16x16xII", b"MZ", 64, b"PE", 1, 512, 512).ljust(1024, b"\0")
+    variable = "sys/firmware/efi/efivars/Boot{}-8be4df61-93ca-11d2-aa0d-00e098032b8c"
+    disk.write(variable.format("Current"), b"\6\0\0\0\x0a\0")
+    disk.write(variable.format("000A"), "\7debian\0\4\\EFI\\debian\\shimx64.efi\0\uff7f".encode("utf-16-le"))
+    disk.write("boot/efi/EFI/ubuntu/grubx64.efi", "left over")
+    disk.write("boot/efi/EFI/debian/shimx64.efi", program)
+    grub = disk.write("boot/efi/EFI/debian/grubx64.efi", program)
+    disk.write("usr/lib/grub/x86_64-efi/kernel.img")
+    assert printed(disk, "report_outdated_loaders") == ""
+    os.utime(grub, (1, 1))
+    assert "grubx64.efi" in printed(disk, "dry_run=false; report_next_boot")
+    assert disk.problems(its_shell) == {}
+    for damaged in (program[:900], bytes(1024)):
+        grub.write_bytes(damaged)
+        assert "grubx64.efi" in disk.problems(its_shell)["loader"]

@@ -27,7 +27,7 @@ def run_scripts(awk: Path, work: Path, *, dry_run: bool) -> list[str]:
         touch "$work/processes" "$work/stale" "$work/calls"
         restart_stale >/dev/null; cat "$work/calls"
     """
-    return call(awk, ("services",), text, work)
+    return call(awk, ("init_scripts", "services"), text, work)
 
 
 def test_a_dry_run_runs_no_named_script(awk: Path, tmp_path: Path) -> None:

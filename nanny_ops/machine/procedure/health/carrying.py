@@ -86,7 +86,7 @@ def allows_start(name: str, now: Look) -> bool:
     A forged baseline can claim that any unit ran before the patch, such as ``debug-shell.service``.
     """
     unit = now.find(name)
-    if unit is None or name.startswith(CONTAINER) or not name.endswith(".service"):
+    if unit is None or name.startswith(CONTAINER) or not unit.is_service:
         return False
     if unit_problem(name) or unit_problem(unit.name):  # the name may be an alias
         return False
@@ -101,7 +101,7 @@ def _is_safe(row: str) -> bool:
     if "\0" in row:
         return False
     match row.split("\t"):
-        case ["unit", name, *_]:
+        case ["unit" | "script", name, *_]:
             return _UNIT.fullmatch(name) is not None
         case ["answer", _protocol, socket, *_]:
             return _DATABASE_SOCKET.fullmatch(socket) is not None

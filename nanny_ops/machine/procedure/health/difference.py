@@ -34,7 +34,7 @@ from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.protocol.patch_report import LATENT
 
 #: Services whose listeners belong to the jobs and logins that they run.
-_RUNNERS = ("", "cron.service", "crond.service", "cronie.service", "atd.service", "rc-local.service")
+_RUNNERS = ("", "cron.service", "crond.service", "cronie.service", "atd.service", "rc-local.service", "crond", "cronie")
 _LISTENERS = ("port", "socket")
 #: Dovecot 2.3 opens these whatever its configuration says. 2.4 has no director, replicator or old statistics.
 _RETIRED = frozenset(
@@ -126,7 +126,7 @@ def _services_not_up(found: list[Finding], now: Look, unsteady: Collection[tuple
 def _is_up(finding: Finding, now: Look) -> bool:
     """Return whether the service of a finding is up for good, so that its listeners should be there."""
     unit = now.find(finding.unit)
-    if unit is None or not now.has_systemd:  # only systemd tells whether a service is up
+    if unit is None or not unit.has_status:
         return False
     is_restarting = finding.change.how == "crashing" or unit.restarts >= 2
     return unit.is_up and not is_restarting
@@ -293,7 +293,7 @@ class _Listeners:
         # UDP ports and Unix sockets also come and go in a sound service, so their loss is no firm evidence.
         is_tcp = item.name.startswith("tcp/")
         weight: Weight = "firm" if is_tcp or item.kind == "cluster" else "weak"
-        if not self.services.before.has_systemd:  # nothing tells whose listener it was
+        if not self.services.before.knows_owner(item):
             return Finding(change, weight, WRONG)
         if item.unit in _RUNNERS and item.program not in ("", "systemd"):
             return self._of_job_or_login(change)

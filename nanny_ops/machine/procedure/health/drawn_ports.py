@@ -47,7 +47,9 @@ def may_be_drawn(port: Item, before: Look, now: Look) -> bool:
     """Return whether the service of a closed port may have drawn another in its place."""
     if port.kind != "port" or not port.name.startswith("tcp/") or int(port.name[4:]) < LOWEST:
         return False
-    return port.unit.endswith(".service") and len(_ports(now, port.unit)) >= len(_ports(before, port.unit))
+    owner = before.find(port.unit)
+    is_of_service = port.unit.endswith(".service") or (owner is not None and owner.has_script)
+    return is_of_service and len(_ports(now, port.unit)) >= len(_ports(before, port.unit))
 
 
 def _ports(look: Look, name: str) -> frozenset[int]:

@@ -12,7 +12,6 @@ from nanny_ops.machine.procedure.health import container_suspects, look, shell, 
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
-from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network import losses as network_losses
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
@@ -25,7 +24,7 @@ from nanny_ops.protocol.text.redaction import masked_text
 #: Failing services, other services, and log files that are read; seconds for each log, and characters of a text.
 MAX_UNITS, MAX_NEIGHBOURS, MAX_FILES, LOG_SECONDS, MAX_TEXT = 3, 4, 5, 3, 4096
 #: Services that no application passes its requests to, and whose logs are full of strangers' errors.
-_BASE = re.compile(r"systemd-|dbus|sshd?\.|crond?\.|rsyslog|fail2ban|qemu-guest")
+_BASE = re.compile(r"systemd-|dbus|(sshd?|crond?)(\.|$)|r?syslog|fail2ban|qemu-guest")
 _MASKED = "The unit is masked, so it cannot be started."
 _NO_JOURNAL = (
     "There is no journal, so what the service has printed is lost. "
@@ -53,7 +52,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     failing = list(dict.fromkeys([*servers, *(one.unit for one in findings if one.unit)]))[:MAX_UNITS]
     neighbours = _neighbours(baseline.before, now, failing)
     said = [*_told(baseline.before, now, findings), *_logs(context, baseline.before, now, failing + neighbours)]
-    if now.lacks_journal:
+    if now.lacks_journal or not now.has_systemd:  # nothing has kept what a failed start has printed
         said += _tests_of_stopped(context, now, failing)
     said = in_order(said, failing, servers)
     found = [*(one.evidence for one in said), *_statuses(now, failing)]
@@ -116,10 +115,12 @@ def in_order(said: Sequence[Said], failing: Sequence[str], servers: Sequence[str
         own += [one for one in said if one not in own and _has_own_error(one)]
     leading = _at_fault(said, servers)
 
-    def place(one: Said) -> tuple[bool, bool, bool, bool, int]:
+    def place(one: Said) -> tuple[bool, bool, bool, bool, bool, int]:
         line = one.evidence.line
         is_other = one.unit not in failing
-        return not line, not _is_clue(one), one.unit not in leading, is_other, -decisive_line.gravity(line)
+        # OpenRC says that a script is missing when its interpreter is; the test of the next start tells which.
+        is_vague = "failed to exec `" in line
+        return not line, not _is_clue(one), one.unit not in leading, is_other, is_vague, -decisive_line.gravity(line)
 
     return sorted(own, key=place)
 
@@ -223,7 +224,7 @@ def _statuses(now: Look, failing: Sequence[str]) -> Iterator[SavedEvidence]:
 
 def _tests_of_stopped(context: JobContext, now: Look, failing: Sequence[str]) -> Iterator[Said]:
     """Yield the failed tests of the services that are down, which a look leaves out."""
-    stopped = [name for name in failing if name.endswith(".service") and (unit := now.find(name)) and not unit.is_up]
+    stopped = [name for name in failing if (unit := now.find(name)) and unit.is_service and not unit.is_up]
     if not stopped:
         return
     (answer,) = target_query.run_queries(context.target, [look.next_start_query("--also", *stopped)])
@@ -249,8 +250,8 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
     grown = [path for path, size in now.logs.items() if size != start.sizes.get(path, 0)]
     files: dict[str, str] = {}
     for name in units:
-        files |= {path: name for path in grown if path not in files and is_log_of(name, path)}
-    journals = [name for name in units if now.has_systemd and not name.startswith((SUPERVISED, CONTAINER))]
+        files |= {path: name for path in grown if path not in files and now.is_log_of(name, path)}
+    journals = [name for name in units if not name.startswith((SUPERVISED, CONTAINER))]
     sources = [(name, "unit", name, before.time, start.time) for name in journals]
     sources += [(name, "container", name, before.time, before.time) for name in units if name in now.containers]
     for path, name in list(files.items())[:MAX_FILES]:
@@ -258,7 +259,7 @@ def _logs(context: JobContext, before: Look, now: Look, units: Sequence[str]) ->
     seconds = 4 * LOG_SECONDS if now.containers else LOG_SECONDS  # docker is called twice, and starts slowly
     queries = [shell.query("evidence", *map(str, one[1:]), seconds=seconds, max_output=17_000) for one in sources]
     answers = target_query.run_queries(context.target, queries)
-    running = {item.name for item in now.served.items if item.kind == "service"}
+    running = {item.name for item in now.served.items if item.kind == "service" and item.works}
     for (name, _kind, subject, _end, _start), answer in zip(sources, answers, strict=True):
         earlier, mark, text = answer.output.partition("\n--\n")
         if mark and text.strip():

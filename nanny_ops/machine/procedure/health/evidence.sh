@@ -4,9 +4,9 @@
 # For a unit or a file, a later time or size may follow; what the log has gained before that is left out.
 export LC_ALL=C
 if [ "$1" = unit ]; then
-    journalctl -q -o cat -n 100 -u "$2" --until "@$3" | tail -c 8000
+    log_of "$2" --until "$3" 100 | tail -c 8000
     printf '\n--\n'
-    journalctl -q -o cat -n 60 -u "$2" --since "@${4:-$3}" | cut -c 1-600 | tail -c 8000
+    log_of "$2" --since "${4:-$3}" 60 | cut -c 1-600 | tail -c 8000
 elif [ "$1" = container ]; then
     export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
     # A container that was recreated has no earlier lines.

@@ -25,6 +25,7 @@ guests=':/(lxc(/|\.payload|\.monitor)|qemu\.slice)'
 if grep -qs ':/lxc' 1/cgroup; then guests='^$'; fi
 listeners=$({
     printf '%s\n' "$containers" | grep '^ports '
+    [ -d /run/systemd/system ] || service_processes | sed 's/^/process /'
     timeout 20 ls -ln self/fd $(grep -s -L -E "$guests" [0-9]*/cgroup | sed 's/cgroup$/fd/')
 } | awk '
     function hex(digits,    i, sum) {
@@ -33,11 +34,12 @@ listeners=$({
     }
     function word(value) { gsub(/[^!-~]|["\\]/, "_", value); return value == "" ? "-" : substr(value, 1, 100) }
     function owner(pid,    file, line, name, unit) {
-        file = pid "/comm"; getline name <file; close(file); file = pid "/cgroup"
+        unit = service[pid]; file = pid "/comm"; getline name <file; close(file); file = pid "/cgroup"
         while ((getline line <file) > 0) if (line !~ /\/user\.slice\// && sub(/\.service(\/.*)?$/, ".service", line) && sub(/.*\//, "", line)) unit = line
         close(file)
         return pid "\t" word(name "") "\t" word(unit "")
     }
+    $1 == "process" { service[$2] = $3; next }
     function list(file, container,    line, field, place, port, pid, outer, i) {
         while ((getline line <file) > 0) {
             split(line, field, " "); split(field[2], place, ":")
@@ -60,6 +62,7 @@ listeners=$({
 ' | head -n 80)
 {
     printf '%s\n' "$listeners"
+    [ -d /run/systemd/system ] || service_rows | awk '$2 == "running" && (" " $9 " " $10) ~ / \/(opt|srv|home|usr\/local)\// { print "own\t" $1 }'
     [ ! -d /run/systemd/system ] || timeout 10 systemctl show --state=running -p Id,FragmentPath,ExecStart '*.service' | awk '
         function end_unit() { if (is_own && name != "") print "own\t" name; is_own = 0 }
         /^Id=/ { name = substr($0, 4, 100) }

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from nanny_ops.diagnosis import profile
@@ -16,6 +16,7 @@ from nanny_ops.machine.procedure.health.activity.repeats import Repeat
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site
+from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.network import reading as network_reading
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
@@ -138,6 +139,15 @@ class Look:
     def has_systemd(self) -> bool:
         """Return whether systemd runs the target."""
         return any(name.endswith(".service") and not name.startswith(CONTAINER) for name in self.units)
+
+    def knows_owner(self, listener: Item) -> bool:
+        """Return whether the init system tells whose port or socket this is; only systemd knows all processes."""
+        owner = self.units.get(listener.unit)
+        return self.has_systemd or (owner is not None and owner.has_status and owner.pid != 0)
+
+    def is_log_of(self, name: str, path: str) -> bool:
+        """Return whether a log file is named after a service, or gets its output."""
+        return is_log_of(name, path) or f"output\t{name}\t{path}" in self.rows
 
     @property
     def time(self) -> int:
@@ -350,7 +360,7 @@ class Look:
         """Return the service behind a database's socket, which systemd may hold for it."""
         if socket is not None and socket.unit:
             return socket.unit
-        names = ("mariadb.service", "mysql.service", "mysqld.service") if protocol == "MySQL" else ()
+        names = ("mariadb.service", "mysql.service", "mysqld.service", "mariadb") if protocol == "MySQL" else ()
         return next((found.name for name in names if (found := self.find(name)) and found.load == "loaded"), "")
 
     def find(self, name: str) -> Unit | None:
@@ -381,28 +391,30 @@ def queries(
     sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
     stopped = ["--also", *(name for name in names if name.endswith(".service"))] if test_stopped else []
     since = [str(before.time), *(str(habit.checksum) for habit in before.habits)] if before and before.time else []
+    has_systemd = before is not None and before.has_systemd
+    query = partial(shell.query, has_systemd=has_systemd)
     return [
         probe_checks.profile_query(),
-        shell.query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
-        next_start_query(*(["--no-tests"] if read_only else stopped)),
-        shell.query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
-        shell.query("signs", *since, seconds=100, max_output=36_000),
+        query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
+        next_start_query(*(["--no-tests"] if read_only else stopped), has_systemd=has_systemd),
+        query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
+        query("signs", *since, seconds=100, max_output=36_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
-        shell.query("listeners", seconds=90, max_output=14_000),
-        network_query(),
+        query("listeners", seconds=90, max_output=14_000),
+        network_query(has_systemd=has_systemd),
         *([containers] if before is None or before.engine else []),
     ]
 
 
-def network_query() -> Query:
+def network_query(*, has_systemd: bool = False) -> Query:
     """Return the query that reads the network and the connections."""
-    return shell.query("network/network", seconds=60, max_output=16_000)
+    return shell.query("network/network", seconds=60, max_output=16_000, has_systemd=has_systemd)
 
 
-def next_start_query(*arguments: str) -> Query:
+def next_start_query(*arguments: str, has_systemd: bool = False) -> Query:
     """Return the query that finds out whether the services could start again; see ``next_start.sh``."""
-    return shell.query("next_start", *arguments, seconds=90, max_output=48_000)
+    return shell.query("next_start", *arguments, seconds=90, max_output=48_000, has_systemd=has_systemd)
 
 
 def parse(answers: Sequence[QueryResult]) -> Look:

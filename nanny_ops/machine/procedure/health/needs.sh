@@ -43,8 +43,14 @@ if [ -d /run/systemd/system ]; then
             split("", has)
         }') || exit
 else
-    services=$(for file in /run/*.pid /run/*/*.pid; do
-        [ ! -d "/proc/$(head -c 10 "$file" | tr -cd 0-9)/fd" ] || echo "$(basename "$file" .pid) running - - - - -"
+    services=$(service_rows | while read -r name state _; do
+        case "$state: $also " in running:*) ;; *" $name "*) state=loaded ;; *) continue ;; esac
+        needs=$(settings_of "$name" 'command script required_files directory command_user')
+        case $? in 0 | 124 | 143) ;; *) state=damaged ;; esac
+        # A service with a root of its own has its files there.
+        ! grep -qs . "/run/openrc/options/$name/chroot" || needs=''
+        [ ! -L "/run/openrc/started/$name" ] || [ -x "/etc/init.d/$name" ] || state='not-found'
+        echo "$name $state ${needs:-- - - - -}"
     done)
 fi
 # The jobs of cron; a line that first tests for its program is meant to outlive its package.

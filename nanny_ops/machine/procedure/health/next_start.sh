@@ -72,5 +72,6 @@ while read -r name state program script file folder user; do
 done <<END
 $services
 END
+output_files | awk '{ print "output\t" $1 "\t" $2 }'
 log_files | tr '\n' '\0' | xargs -0 -r stat -c 'log	%n	%s'
 echo end

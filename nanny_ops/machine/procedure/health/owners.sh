@@ -13,7 +13,8 @@ owners() { # the paths are on stdin
     elif command -v rpm >/dev/null; then
         rpm -qf --qf '%{NAME}\n' $paths | grep -v ' '
     elif command -v apk >/dev/null; then
-        apk info -q -W $paths
+        # With -q, apk 2 prints all names on one line.
+        apk info -W $paths | sed -n 's/.* is owned by \(.*\)-[0-9][^-]*-r[0-9]*$/\1/p'
     else
         pacman -Qoq $paths
     fi
@@ -28,14 +29,13 @@ changed() {
         head -n 100 | while read -r path; do echo "$path"; readlink -f "$path"; done
 }
 own_files() { # unit
-    # Of a masked unit, systemd knows no file.
-    { systemctl show -p FragmentPath,DropInPaths,ExecStart,ExecStartPre,EnvironmentFiles -- "$1"; ls -d "/lib/systemd/system/$1"; } | grep -oE '/[^ ;=]+' |
-        grep -vE '/(python[0-9.]*|perl|php[0-9.]*|java|node|ruby|sh|bash|env)$' | with_folders
+    definition_of "$1" | grep -oE '/[^ ;=]+' |
+        grep -vE '/(python[0-9.]*|perl|php[0-9.]*|java|node|ruby|sh|bash|env|busybox)$' | with_folders
 }
 configuration() { # unit
     stem=$(echo "${1#supervisor:}" | sed 's/[^A-Za-z].*//')
     [ -n "$stem" ] || return 0
-    files=$(find "/etc/$stem/" "/etc/${stem}2/" "/etc/$stem.conf" "/etc/default/$stem" "/etc/${1%%[:.]*}/" ! -type d | head -n 1000)
+    files=$(find "/etc/$stem/" "/etc/${stem}2/" "/etc/$stem.conf" "/etc/default/$stem" "/etc/conf.d/$stem" "/etc/${1%%[:.]*}/" ! -type d | head -n 1000)
     read_files=$(echo "$files" | grep -v -- -available/)
     { echo "$read_files"; [ -z "$read_files" ] || sed 's/[#;].*//' $read_files | grep -oE '/(usr|opt|srv|etc|var/www)/[A-Za-z0-9_./+-]+'; } |
         sed 's|/$||' | sort -u | head -n 1000 | changed
@@ -46,8 +46,7 @@ scripts() { # unit
         -exec grep -lE "(systemctl|invoke|invoke-rc\.d|service) (.* )?'?${1%.service}(\.service)?'?( |;|\$)" {} + | sed 's|.*/||; s/\.[a-z]*$//; s/:.*//'
 }
 libraries() { # unit, and the packages that own it
-    program=$(systemctl show -p ExecStart -- "$1" | sed -n 's/^ExecStart={ path=\([^ ]*\).*/\1/p' | head -n 1)
-    pid=$(systemctl show -p MainPID -- "$1" | tr -cd 0-9)
+    program=$(program_of "$1") pid=$(main_process "$1")
     if [ "$(head -c 2 "$program" | tr -d '\0')" = '#!' ]; then
         echo "program $(head -n 1 "$program" | sed 's|env  *|/|' | cut -c 1-200)"
         program=$(head -n 1 "$program" | sed 's/^#! *//; s/ .*//')
@@ -59,6 +58,7 @@ libraries() { # unit, and the packages that own it
         grep -oE '/[^ ]+\.so[^ ]*' "/proc/$pid/maps"
     } | owners | as library
     shift
+    [ $# = 0 ] || apk info -q -R "$@" | sed 's/[<>=~].*//' | as library
     [ $# = 0 ] || dpkg-query -W -f '${Depends}, ${Pre-Depends}\n' "$@" | tr ',|' '\n' | awk '{ sub(/:.*/, "", $1); print $1 }' | as library
 }
 words() { kind=$1; shift; for word; do case $word in "$kind"=*) echo "${word#*=}" ;; esac; done; }
@@ -67,13 +67,12 @@ for why in named logged; do words $why "$@" | with_folders | owners | as $why; d
 others=$(words neighbour "$@")
 for unit in $(words unit "$@"); do
     own=$(own_files "$unit" | owners)
-    # Without systemd a service has the name of its PID file, which its init script and its package usually share.
-    [ -d /run/systemd/system ] || own=$(echo "/etc/init.d/$unit" | owners; echo "$unit")
+    # A service that is known only by its PID file usually has the name of its package.
+    [ -n "$own" ] || own=$unit
     echo "$own" | as unit
     configuration "$unit" | owners | as configuration
     scripts "$unit" | as script
     libraries "$unit" $own
-    needed=$(systemctl show -p BindsTo,Requires,Requisite,PartOf -- "$unit" | tr '= ' '\n' | grep '\.service$' | grep -v '^systemd-')
-    others="$needed $others"
+    others="$(needed_by "$unit") $others"
 done
 for unit in $others; do { own_files "$unit"; configuration "$unit"; } | owners | as neighbour; scripts "$unit" | as neighbour; done

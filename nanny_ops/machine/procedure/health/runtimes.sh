@@ -5,8 +5,7 @@
 # Print what the processes of services use, a line each: the service, "path", "module" or "loaded" for a library, and
 # a path; "mapped" says that the modules could be read. That finds the interpreter behind a script that only starts it.
 used_by_processes() {
-    pairs=$(grep -s '' /proc/[0-9]*/cgroup | sed -n 's|^/proc/\([0-9]*\)/.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|\1 \3|p' |
-        awk '$2 !~ /^systemd-/ && !seen[$1]++ && ++count[$2] <= 12 && ++total <= 300')
+    pairs=$(service_processes | awk '$2 !~ /^systemd-/ && !seen[$1]++ && ++count[$2] <= 12 && ++total <= 300')
     [ -n "$pairs" ] || return 0
     folders=$(printf '%s\n' "$pairs" | sed 's|^|/proc/|; s| .*||')
     {

@@ -62,8 +62,11 @@ for socket; do
     [ -S "$socket" ] || continue
     case $socket in
         */.s.PGSQL.*)
-            if ! command -v psql >/dev/null || ! command -v runuser >/dev/null; then continue; fi
-            ask PostgreSQL "$socket" runuser -u postgres -- psql -X -w -A -t -h "${socket%/*}" -p "${socket##*.}" -d postgres -c "
+            command -v psql >/dev/null || continue
+            # BusyBox has no runuser. The words after "--" become the arguments of su's shell.
+            # shellcheck disable=SC2016
+            if command -v runuser >/dev/null; then set -- runuser -u postgres --; else set -- su -s /bin/sh -c 'exec "$0" "$@"' -- postgres; fi
+            ask PostgreSQL "$socket" "$@" "$(command -v psql)" -X -w -A -t -h "${socket%/*}" -p "${socket##*.}" -d postgres -c "
                 SELECT 'accepts writes' WHERE current_setting('transaction_read_only') = 'off'
                 UNION ALL (SELECT 'has the database ' || datname FROM pg_database WHERE datallowconn ORDER BY oid)" ;;
         *)

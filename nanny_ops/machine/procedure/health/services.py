@@ -9,7 +9,7 @@ from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss, note, starting
 from nanny_ops.machine.procedure.health.look import Look, NativeModule
-from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
+from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.protocol.text.plural import counted
 
 #: Restarts during a watch that make a crash loop.
@@ -51,10 +51,8 @@ class Services:
         """Return the finding about a service that worked before the patch; None if it works as it did."""
         old, unit = self.before.units.get(item.name), self.now.find(item.name)
         change = profile.change_of(item, self.before.served.items, self.now.served, self.new)
-        if old is None or not (self.before.has_systemd or item.name.startswith(SUPERVISED)):
-            if change is None:
-                return self._crashing(item, unit) if unit else None
-            return Finding(change, "firm" if change.lost else "note", 2 * ONCE_MORE)
+        if old is None or not old.has_status:
+            return self._of_process(item, change)
         if heir := self.heir(item):
             return self.running(item, heir) or note(item, "replaced", f"was replaced by {heir.name}")
         if unit is not None and (unit.is_up or unit.is_on_its_way):
@@ -62,6 +60,18 @@ class Services:
         if change is None or not change.lost:
             return Finding(change, "note") if change else None
         return self._down(item, old, unit)
+
+    def _of_process(self, item: Item, change: Change | None) -> Finding | None:
+        """Return the finding about a service of which only the process was known, by its PID file."""
+        old, unit = self.before.units.get(item.name), self.now.find(item.name)
+        if change is None:
+            return self._crashing(item, unit) if unit else None
+        # Releases up to 0.5.0 have named a service of OpenRC after its PID file.
+        heirs = [self.now.find(new.name) for new in self.new if new.works and new.program == item.program]
+        if any(heir and heir.has_script for heir in heirs):
+            return None
+        may_start = change.lost and old is not None and old.is_enabled
+        return Finding(change, "firm" if change.lost else "note", 2 * ONCE_MORE, startable=may_start)
 
     def heir(self, item: Item) -> Unit | None:
         """Return the successor of a service that an update has renamed, as ``php8.4-fpm`` is of ``php8.2-fpm``."""
@@ -222,8 +232,8 @@ class Services:
             return note(item, "gone", "has ended; it was started by hand, and listened on nothing")
         how, predicate = ("failed", "has failed") if unit.active == "failed" else ("gone", "no longer runs")
         # A service that exited with 0 and listened on nothing may be a finished job. It is not started again, and its
-        # end is only weak evidence.
-        is_daemon = listened or old.restarts_itself or (old.at_boot and how == "failed")
+        # end is only weak evidence. OpenRC calls a service stopped also if its start has failed.
+        is_daemon = listened or old.restarts_itself or (old.at_boot and (how == "failed" or old.has_script))
         # A boot does not start a service that is not enabled, and a rollback would not either.
         is_left_by_boot = self.booted and not old.at_boot
         weight = "firm" if is_daemon and not is_left_by_boot and not self.was_unsteady(old) else "weak"
@@ -232,7 +242,8 @@ class Services:
         has_crashed = how == "failed" and self.course.is_new(unit, self.now) and unit.ended - unit.started > START
         is_wanted = unit.at_boot or not old.at_boot
         may_start = is_daemon and is_wanted and not has_crashed and unit.load == "loaded"
-        return loss(item, how, predicate, weight, ONCE_MORE, startable=may_start and self.before.has_systemd)
+        can_start = self.before.has_systemd or old.has_script
+        return loss(item, how, predicate, weight, ONCE_MORE, startable=may_start and can_start)
 
     def _next_start(self, item: Item, old: Unit, unit: Unit) -> Finding | None:
         """Return the finding about a unit that is up, but that the next boot would not start."""

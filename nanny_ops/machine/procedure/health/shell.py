@@ -4,7 +4,7 @@ from functools import cache
 from pathlib import Path
 
 from nanny_ops.machine.procedure.target_query import Query
-from nanny_ops.patch_scripts.assembled import compact
+from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact
 
 #: Which service has which test of its configuration; it is put before the scripts that ask.
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
@@ -16,18 +16,44 @@ _PARTS = {
     "plugins": ("own_program",),
     "signs": ("log_files", "telling", "activity/repeats"),
 }
-
+#: The scripts that ask the init system, through the functions in the folder ``init``.
+_ASK_INIT = (
+    "evidence",
+    "listeners",
+    "network/network",
+    "network/reconnect",
+    "next_start",
+    "owners",
+    "runtimes",
+    "signs",
+    "start",
+    "units",
+)
 
 #: What makes a program of the admin fit to run; the updaters of applications need it too.
 OWN_PROGRAM = Path(__file__).with_name("own_program.sh")
 
 
-def query(name: str, *arguments: str, seconds: int, max_output: int) -> Query:
-    """Return the query that runs a script; the arguments are passed as such, and never become part of it."""
-    return Query(argv=["sh", "-c", _text(name), Path(name).name, *arguments], seconds=seconds, max_output=max_output)
+def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd: bool = False) -> Query:
+    """Return the query that runs a script; the arguments are passed as such, and never become part of it.
+
+    For a target that is known to have systemd the script is shorter, so a VM needs fewer calls.
+    """
+    text = _text(name)
+    if name in _ASK_INIT:
+        text = f"{_init_functions(has_systemd=has_systemd)}\n{text}"
+    return Query(argv=["sh", "-c", text, Path(name).name, *arguments], seconds=seconds, max_output=max_output)
 
 
 @cache
 def _text(name: str) -> str:
     parts = [*_PARTS.get(name, ()), name]
     return compact("".join((Path(__file__).parent / f"{part}.sh").read_text("ascii") for part in parts))
+
+
+@cache
+def _init_functions(*, has_systemd: bool) -> str:
+    if has_systemd:
+        return _text("init/systemd")
+    others = f"{compact(INIT_SCRIPTS.read_text('ascii'))}\n{_text('init/scripts')}"
+    return f"if [ -d /run/systemd/system ]; then\n{_text('init/systemd')}\nelse\n{others}\nfi"

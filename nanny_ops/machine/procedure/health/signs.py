@@ -11,7 +11,6 @@ from nanny_ops.machine.procedure.health import telling
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, WRONG, Finding, loss, note
-from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.web import pages
 from nanny_ops.protocol.text.plural import counted
@@ -21,7 +20,7 @@ ERRING = 30
 #: Up to so many clients of a service with an unknown protocol may have been connected by chance, and need not return.
 VISITORS = 2
 #: Services that log an error for each failed login from the internet.
-_OF_STRANGERS = re.compile(r"sshd?\.|fail2ban|crowdsec")
+_OF_STRANGERS = re.compile(r"sshd?(\.|$)|fail2ban|crowdsec")
 
 
 def find(course: Course, now: Look) -> Iterator[Finding]:
@@ -50,7 +49,7 @@ def complaints(course: Course, now: Look) -> Iterator[Finding]:
         if path in before.erring or path not in now.erring or (course.last_at or 0) - at > ERRING:
             continue
         are_new = now.erring[path].third_last >= before.logs.get(path, 0)
-        owner = next((item for item in services if item.works and is_log_of(item.name, path)), None)
+        owner = next((item for item in services if item.works and now.is_log_of(item.name, path)), None)
         if are_new and owner and owner.name not in asked:
             yield loss(owner, "changed", f"keeps writing errors to {path}, unlike before the patch", "weak", RETRYING)
 

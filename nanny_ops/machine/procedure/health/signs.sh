@@ -16,7 +16,8 @@ cat net/tcp net/tcp6 2>/dev/null | awk '
     $4 == "01" && $10 != 0 && !seen[port, peer]++ { clients[port]++ }
     END { for (port in waiting) if (++count <= 400) print "traffic\ttcp/" hex(port "") "\t" waiting[port] "\t" clients[port] + 0 }' || exit
 for file in $(grep -s -l -E '\) T [^)]*$' [0-9]*/stat | head -n 50); do
-    sed -n "s|^.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|stopped	${file%/*}	\2|p" "${file%/*}/cgroup" | head -n 1
+    processes=${processes:-$(service_processes)}
+    printf '%s\n' "$processes" | awk -v pid="${file%/*}" '$1 == pid { print "stopped\t" $1 "\t" $2; exit }'
 done
 find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' -size +0 | head -n 40 |
     while read -r file; do
@@ -28,7 +29,7 @@ find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o
             END { if (count >= 3) printf "erring\t%s\t%.0f\t%.0f\n", ENVIRON["FILE"], ends[count - 2], ends[count] }'
     done
 if [ -n "${1:-}" ]; then
-    [ ! -d /run/systemd/system ] || telling_in_journal "$1"
+    telling_in_journal "$1"
     telling_in_files "$1"
 fi
 [ $# = 0 ] || shift

@@ -7,7 +7,6 @@ from dataclasses import replace
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
-from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look, TellingError
 
 #: Seconds between two lines which show that an error is not only logged at a start.
@@ -35,7 +34,7 @@ def find(course: Course, now: Look) -> Iterator[Finding]:
             yield _finding(error.source, error)
     services = [item.name for item in before.served.items if item.kind == "service" and item.works]
     for error in now.telling_in_files:
-        name = next((name for name in services if is_log_of(name, error.source)), "")
+        name = next((name for name in services if now.is_log_of(name, error.source)), "")
         if name and _is_new_in_file(course, now, name, error) and _counts(before, name, error):
             yield _finding(name, error)
 

@@ -69,9 +69,9 @@ unless_known() { # rows
 # back. The earlier journal is read only for a service with such a line, so it can be read as a whole.
 telling_in_journal() { # the time of the patch
     # Left out are the services that log what strangers, containers, guests or this check have said.
-    found=$(TZ=UTC timeout 8 journalctl -q -a -o with-unit --no-hostname --since "@$1" | candidates | awk "$matcher"'
+    found=$(log_of_all "$1" | candidates | awk "$matcher"'
         { unit = $5; sub(/(\[[0-9]+\])?:$/, "", unit); line = substr($0, index($0, $5) + length($5) + 1) }
-        unit !~ /^[A-Za-z0-9:_.@-]+\.service$/ || unit ~ /^(ssh|systemd-|user@|nanny-|qemu-g|pve|libvirt|docker|containerd|fail2ban|crowdsec)/ { next }
+        unit !~ ENVIRON["SERVICE_NAME"] || unit ~ /\\|^(ssh|dropbear|systemd-|user@|nanny-|qemu-g|pve|libvirt|docker|containerd|fail2ban|crowdsec)/ { next }
         is_telling(line) {
             id = unit "\t" key
             if (!(id in first)) { if (errors[unit]++ >= 30) next; order[++total] = id; first[id] = $2 " " $3; said[id] = quoted(line); sort[id] = kind }
@@ -80,10 +80,10 @@ telling_in_journal() { # the time of the patch
         END { for (n = 1; n <= total; n++) { id = order[n]; split(id, part, "\t")
             print id "\ttelling_journal\t" part[1] "\t" sort[id] "\t" first[id] "\t" last[id] "\t" said[id] } }')
     for unit in $(printf '%s\n' "$found" | cut -f 1 | sort -u | head -n 4); do
-        oldest=$(timeout 2 journalctl -q -o short-unix -u "$unit" | head -n 1 | cut -d . -f 1)
+        oldest=$(log_begins "$unit")
         rows=$(printf '%s\n' "$found" | awk -F '\t' -v unit="$unit" '$1 == unit' | cut -f 2-)
         # The row "journal_begins" is missing if there was no time to read all of it.
-        { { timeout 5 journalctl -q -a -r -o cat -u "$unit" --until "@$1" && printf 'journal_begins\t%s\t%.12s\n' "$unit" "$oldest" >&3; } |
+        { { log_of "$unit" --until "$1" && printf 'journal_begins\t%s\t%.12s\n' "$unit" "$oldest" >&3; } |
             unless_known "$rows"; } 3>&1
     done
 }

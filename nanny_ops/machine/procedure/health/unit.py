@@ -1,4 +1,4 @@
-"""How one service is doing: a unit of systemd, a program of Supervisor, or a process with a PID file."""
+"""How one service is doing: one of systemd or OpenRC, a program of Supervisor, or a process with a PID file."""
 
 import re
 from collections.abc import Sequence
@@ -18,11 +18,23 @@ _PROGRAM_STATES = {
     "BACKOFF": ("activating", "auto-restart"),
     "FATAL": ("failed", "failed"),
 }
+#: The states in ``patch_scripts/init_scripts.sh``, as those of systemd.
+_SCRIPT_STATES = {
+    "running": ("active", "running"),
+    "done": ("active", "exited"),
+    "starting": ("activating", "start"),
+    "respawning": ("activating", "auto-restart"),
+    "stopping": ("deactivating", "stop"),
+    "crashed": ("failed", "crashed"),
+    "failed": ("failed", "failed"),
+}
+_TICKS_PER_SECOND = 100
 #: The fields of a unit's row in ``units.sh``.
 _FIELDS = (
     "name names type active sub result file_state load restarts pid started ended status timeout restart cpu job "
     "wanted_by required_by triggered_by failures"
 )
+_SCRIPT_FIELDS = "name state pid keeper restarts boot ticks started failures"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,6 +50,8 @@ class Unit:
     load: str = "loaded"
     #: False for a service that is known only by its PID file, whose states above are mere defaults.
     has_status: bool = True
+    #: Whether an init script starts it, under OpenRC or sysvinit.
+    has_script: bool = False
     #: Automatic restarts since it was last started by an order, and failures that the journal has of 20 minutes.
     restarts: int = 0
     failures: int = 0
@@ -57,6 +71,11 @@ class Unit:
     on_demand: bool = False
     #: Whether it is a job that a timer has started, or one that runs once, and is in progress.
     is_at_work: bool = False
+
+    @property
+    def is_service(self) -> bool:
+        """Return whether it is a service that the init system can start."""
+        return self.has_script or self.name.endswith(".service")
 
     @property
     def is_up(self) -> bool:
@@ -88,13 +107,15 @@ def parse(fields: Sequence[str]) -> Unit | None:
     match fields:
         case ["unit", *values] if len(values) == len(_FIELDS.split()):
             return _of_systemd(dict(zip(_FIELDS.split(), values, strict=True)))
+        case ["script", *values] if len(values) == len(_SCRIPT_FIELDS.split()):
+            return _of_script(dict(zip(_SCRIPT_FIELDS.split(), values, strict=True)))
         case ["program", name, state, pid]:
             active, sub = _PROGRAM_STATES.get(state, ("inactive", "dead"))
             result = "exit-code" if state in ("BACKOFF", "FATAL") else "success"
             return Unit(name=SUPERVISED + name[:180], active=active, sub=sub, result=result, pid=number(pid))
-        case ["pidfile", path, pid, written]:
+        case ["pidfile", path, pid, written]:  # in a look of 0.5.0 or earlier
             folder, _, name = path.removesuffix(".pid").removeprefix("supervise-").rpartition("/")
-            name = name if name.startswith(folder) else f"{folder}/{name}"  # as profile.sh names it
+            name = name if name.startswith(folder) else f"{folder}/{name}"
             return Unit(name=name, pid=number(pid), started=number(written), has_status=False)
         case _:
             return None
@@ -128,6 +149,26 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         at_boot=row["file_state"] in ("enabled", "generated") or bool(row["wanted_by"] or row["required_by"]),
         on_demand=".socket" in row["triggered_by"],
         is_at_work=row["sub"] in ("running", "start") and is_job and not _HOUSEKEEPING.match(row["name"]),
+    )
+
+
+def _of_script(row: dict[str, str]) -> Unit:
+    active, sub = _SCRIPT_STATES.get(row["state"], ("inactive", "dead"))
+    return Unit(
+        name=row["name"],
+        active=active,
+        sub=sub,
+        file_state={"-": "", "needed": "disabled"}.get(row["boot"], row["boot"]),
+        has_status=row["keeper"] != "pidfile",
+        has_script=row["boot"] != "-",
+        restarts=number(row["restarts"]),
+        failures=number(row["failures"]),
+        pid=number(row["pid"]),
+        started=number(row["started"]),
+        restarts_itself=row["keeper"] == "supervisor",
+        cpu_seconds=number(row["ticks"]) / _TICKS_PER_SECOND,
+        queued=row["state"] == "queued",
+        at_boot=row["boot"] != "disabled",
     )
 
 

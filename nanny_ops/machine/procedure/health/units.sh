@@ -6,11 +6,11 @@ cd / || exit
 now=$(date +%s)
 read -r first </proc/1/stat
 printf 'now\t%s\t%s\n' "$now" "$(cat /proc/sys/kernel/random/boot_id)-$(echo "${first##*) }" | cut -d ' ' -f 20)"
+every='' since=180 recent=20
+[ "${1:-}" != --all ] || { every=--all since=3600 recent=3600; shift; }
 if [ -d /run/systemd/system ]; then
     wanted=Id,Names,Type,ActiveState,SubState,Result,UnitFileState,LoadState,NRestarts,ExecMainPID,ExecMainStartTimestamp
     wanted=$wanted,ExecMainExitTimestamp,ExecMainStatus,TimeoutStartUSec,Restart,CPUUsageNSec,Job,WantedBy,RequiredBy,TriggeredBy
-    every='' since=-180s recent=20
-    [ "${1:-}" != --all ] || { every=--all since=-60min recent=3600; shift; }
     shown=$(timeout 30 systemctl show $every -p $wanted -- '*.service' '*.timer' '*.socket' '*.path' '*.mount' "$@") || exit
     # The journal tells a crash from a program that ends in order to be started again.
     printf '%s\n\n' "$shown" | awk -v wanted=$wanted '
@@ -34,31 +34,38 @@ if [ -d /run/systemd/system ]; then
             print row "\t" failures
         }
         { split("", has) }' || exit
-    # Errors that each service has logged lately, or in the hour before the patch. Those of SSH come from strangers.
     # Without nesting, journald of Debian 13 cannot start, and journalctl prints nothing or old lines, and ends with 0.
     case $(systemctl is-active systemd-journald.service) in failed | inactive) printf 'no_journal\n' ;;
         *) if last=$(timeout 5 journalctl -q -n 1) && [ -z "$last" ]; then printf 'no_journal\n'; fi ;;
     esac
-    { timeout 10 journalctl -q -o with-unit --no-hostname -n 5000 --since "$since" 2>/dev/null || printf '\nunread\n'; } | awk -v now="$now" -v recent=$recent '
-        $0 == "unread" { print "unread\tjournal" }
-        { unit = $5; sub(/(\[[0-9]+\])?:$/, "", unit); text = tolower(substr($0, index($0, $5) + length($5), 500)) }
-        unit ~ /^[A-Za-z0-9:_.@\\-]+\.service$/ && unit !~ /^ssh/ &&
-            text ~ /(^|[^a-z_\/=])(error|fatal|refused|denied)([^a-z_=]|$)|(error|exception): / {
-            split($3, clock, ":")
-            age = (now + 60 - 3600 * clock[1] - 60 * clock[2] - clock[3]) % 86400 - 60
-            if (age <= recent) errors[unit]++
-            # The lines of one stack trace are one error.
-            if (!(unit in newest) || newest[unit] - age > 1) { third[unit] = second[unit]; second[unit] = newest[unit] ""; newest[unit] = age }
-        }
-        END {
-            for (unit in errors) print "errors\t" unit "\t" errors[unit]
-            for (unit in newest) printf "error_times\t%s\t%s\t%.0f\n", unit, (third[unit] == "" ? "" : sprintf("%.0f", now - third[unit])), now - newest[unit]
-        }' || exit
 else
-    for file in /run/*.pid /run/*/*.pid; do
-        [ ! -f "$file" ] || printf 'pidfile\t%s\t%s\t%s\n' "${file#/run/}" "$(head -c 10 "$file" | tr -cd 0-9)" "$(stat -c %Y "$file")"
+    service_rows | while read -r name state pid keeper restarts boot ticks stamp _; do
+        started=0 failures=0
+        [ "$stamp" = - ] || started=$(stat -c %Y "$stamp")
+        if [ "$restarts" != 0 ] || [ "$state" = respawning ]; then
+            failures=$(log_of "$name" --since $((now - 1200)) | grep -c -E ', (exited with return code [1-9]|terminated by signal)')
+        fi
+        printf 'script'
+        printf '\t%s' "$name" "$state" "$pid" "$keeper" "$restarts" "$boot" "$ticks" "$started" "$failures"
+        echo
     done
 fi
+# Errors that each service has logged lately, or in the hour before the patch. Those of SSH come from strangers.
+{ log_of_all $((now - since)) 5000 2>/dev/null || printf '\nunread\n'; } | awk -v now="$now" -v recent=$recent '
+    $0 == "unread" { print "unread\tjournal" }
+    { unit = $5; sub(/(\[[0-9]+\])?:$/, "", unit); text = tolower(substr($0, index($0, $5) + length($5), 500)) }
+    unit ~ ENVIRON["SERVICE_NAME"] && unit !~ /^(ssh|dropbear)/ &&
+        text ~ /(^|[^a-z_\/=])(error|fatal|refused|denied)([^a-z_=]|$)|(error|exception): / {
+        split($3, clock, ":")
+        age = (now + 60 - 3600 * clock[1] - 60 * clock[2] - clock[3]) % 86400 - 60
+        if (age <= recent) errors[unit]++
+        # The lines of one stack trace are one error.
+        if (!(unit in newest) || newest[unit] - age > 1) { third[unit] = second[unit]; second[unit] = newest[unit] ""; newest[unit] = age }
+    }
+    END {
+        for (unit in errors) print "errors\t" unit "\t" errors[unit]
+        for (unit in newest) printf "error_times\t%s\t%s\t%.0f\n", unit, (third[unit] == "" ? "" : sprintf("%.0f", now - third[unit])), now - newest[unit]
+    }' || exit
 if [ -S /run/supervisor.sock ] || [ -S /run/supervisor/supervisor.sock ]; then
     # Its exit code is 3 if a program is down, and 4 if Supervisor is.
     programs=$(timeout 10 supervisorctl status)

@@ -84,7 +84,7 @@ repeats_reader='
         }
     }'
 recent_journal() {
-    [ ! -d /run/systemd/system ] || TZ=UTC timeout 8 journalctl -q -o with-unit --no-hostname -n 3000 --since -60min
+    log_of_all $(($(date +%s) - 3600)) 3000
 }
 recent_files() {
     { find /var/log -maxdepth 2 -type f -name '*access*log' -mmin -15; log_files -mmin -15 ! -name dpkg.log ! -path '*/apt/*'; } | head -n 20

@@ -12,7 +12,6 @@ from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.procedure.health.activity.repeats import Repeat
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
-from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.look import Look
 
 
@@ -52,7 +51,7 @@ def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
     for habit in before.habits:
         name = habit.source
         if name.startswith("/"):
-            name = next((name for name in services if is_log_of(name, habit.source)), "")
+            name = next((name for name in services if before.is_log_of(name, habit.source)), "")
         unit = before.find(name)
         if unit is not None and habit.last >= unit.started:
             yield name, habit

@@ -48,12 +48,7 @@ owners() {
     if grep -qsx dockerd "$(cat /var/run/docker.pid)/comm" && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then
         timeout 10 docker container inspect -f 'container {{.State.Pid}} {{.Name}} {{.HostConfig.NetworkMode}}' $ids
     fi
-    [ -d /run/systemd/system ] || for script in /etc/init.d/*; do
-        name=${script##*/}
-        for file in "/run/$name.pid" "/run/$name/$name.pid" "/run/supervise-$name.pid"; do
-            [ ! -f "$file" ] || echo "script $(head -n 1 "$file") $name"
-        done
-    done
+    [ -d /run/systemd/system ] || service_processes | sed 's/^/script /'
     # A node has the processes of its guests too, and is no client that is restarted.
     [ -d /etc/pve/nodes ] || timeout 20 ls -ln self/fd [0-9]*/fd
 }
@@ -65,7 +60,7 @@ connections() {
                 if (at in named) return named[at]
                 file = at "/stat"; line = ""; getline line <file; close(file); sub(/.*\) /, "", line); split(line, field, " ")
             }
-            file = pid "/cgroup"
+            unit = service[pid]; file = pid "/cgroup"
             while ((getline line <file) > 0) if (line !~ /\/user\.slice\// && sub(/\.service(\/.*)?$/, ".service", line) && sub(/.*\//, "", line)) unit = line
             close(file)
             return unit == "" ? "-" : unit
@@ -90,7 +85,7 @@ connections() {
             }
         }
         $1 == "container" { named[$2] = "container:" substr($3, 2); if ($4 !~ /^(host$|container:)/) inside[$2] = 1 }
-        $1 == "script" { named[$2] = $3 }
+        $1 == "script" { service[$2] = $3 }
         /^([0-9]+|self)\/fd:$/ { pid = $0 + 0 }
         pid > 1 && /^l.* socket:\[[0-9]+\]$/ { holder[substr($NF, 9, length($NF) - 9)] = pid }
         END { list("", ""); for (first in inside) list(first "/", named[first]) }'

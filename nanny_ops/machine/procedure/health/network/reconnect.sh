@@ -8,7 +8,7 @@ for name; do
     case $name in
         container:*) docker restart -- "${name#*:}" ;;
         *.service) systemctl reset-failed -- "$name"; systemctl restart --no-block -- "$name" ;;
-        *) [ -x "/etc/init.d/$name" ] || continue; setsid "/etc/init.d/$name" restart ;;
+        *) [ -x "/etc/init.d/$name" ] || continue; start_services "$name" ;;
     esac >/dev/null 2>&1 </dev/null
     printf '%s\n' "$name"
 done
