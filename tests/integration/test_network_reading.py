@@ -10,6 +10,7 @@ import pytest
 from nanny_ops.machine.procedure.health import look, shell
 from nanny_ops.machine.procedure.health.network import losses, reading
 from nanny_ops.machine.procedure.health.network.reading import Network, Peer
+from nanny_ops.protocol.dependency import Connection
 
 pytestmark = pytest.mark.lxc
 SETUP = """
@@ -87,6 +88,11 @@ def test_a_connection_has_its_service_and_is_seen_after_its_end(play: Play) -> N
     kept, ended = play(f"{PEER}{CLIENT}; {owner}; look; kill $!; wait $! || true; look")
     assert kept.outbound == [Peer("192.0.2.53", 5432, is_open=True, owner="wiki")]
     assert ended.outbound == [Peer("192.0.2.53", 5432, is_open=False, owner="")]
+
+
+def test_a_database_knows_an_idle_client_as_its_neighbour(play: Play) -> None:
+    (found,) = play(f"{PEER}busybox ping -c 1 192.0.2.53; busybox httpd -p 3306; : >/etc/resolv.conf; look")
+    assert found.connections() == [Connection(address="192.0.2.53", port=3306, is_inbound=True, is_open=False)]
 
 
 def test_other_machines_are_tried_from_inside(play: Play) -> None:

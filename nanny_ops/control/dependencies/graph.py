@@ -29,13 +29,16 @@ class Graph:
     """The dependencies between guests, by scope and target."""
 
     def __init__(self, uses: Iterable[Use]) -> None:
-        """Leave out the connections of guests that connect to everybody."""
+        """Take a guest that connects to everybody as their peer, but not as their client."""
         self._servers: dict[Place, set[Place]] = defaultdict(set)
         self._clients: dict[Place, set[Place]] = defaultdict(set)
         self._vital: set[tuple[Place, Place]] = set()
+        self._peers: dict[Place, set[Place]] = defaultdict(set)
         by_client: dict[Place, list[Use]] = defaultdict(list)
         for use in uses:
             by_client[use.client].append(use)
+            self._peers[use.client].add(use.server)
+            self._peers[use.server].add(use.client)
         for own in by_client.values():
             for use in _needed(own):
                 self._servers[use.client].add(use.server)
@@ -75,14 +78,14 @@ class Graph:
     def related(self, place: Place) -> set[Place]:
         """Return the guests that must not be changed beside a guest, since a failure could then be either's.
 
-        Those are its servers and clients, theirs in turn, and the other servers of its clients. The clients of one
-        server are not related, so they are patched side by side.
+        Those are its peers, the servers of its servers, and the clients and other servers of its clients. The clients
+        of one server are not related, so they are patched side by side.
         """
-        found: set[Place] = set()
+        found = set(self._peers.get(place, ()))
         for server in self._servers.get(place, ()):
-            found |= {server, *self._servers.get(server, ())}
+            found.update(self._servers.get(server, ()))
         for client in self._clients.get(place, ()):
-            found |= {client, *self._clients.get(client, ()), *self._servers[client]}
+            found.update(self._clients.get(client, ()), self._servers[client])
         return found - {place}
 
     def level(self, place: Place) -> int:

@@ -4,8 +4,8 @@ The node reaches a guest without its network, so one whose interface has a new n
 """
 
 import ipaddress
-import re
 
+from nanny_ops.machine.procedure.health.network.reading import NESTED
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import NetworkItem
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -25,8 +25,6 @@ echo "$routes" | head -n 200 | sed 's/^/route4 /'
 ip -6 -o route | head -n 200 | sed 's/^/route6 /'
 for key in ipv4/ip_forward ipv6/conf/all/forwarding; do echo "forwarding $key $(cat /proc/sys/net/$key)"; done
 """
-#: Interfaces of container engines, which come and go with their containers.
-_NESTED = re.compile(r"(docker|podman|virbr|lxcbr|lxdbr|cni|flannel|cali|veth).*|br-[0-9a-f]{12}")
 _DEFAULT_ROUTE = NetworkItem("route", "default (IPv4)")
 
 
@@ -38,11 +36,11 @@ def parse(text: str) -> list[NetworkItem]:
 
 def _item(words: list[str]) -> NetworkItem | None:
     match words:
-        case [_, device, "inet" | "inet6", address, *flags] if not _NESTED.fullmatch(device):
+        case [_, device, "inet" | "inet6", address, *flags] if not NESTED.fullmatch(device):
             return None if {"temporary", "deprecated"} & set(flags) else _address(address, "dynamic" in flags)
         case ["route4" | "route6" as family, "default", *_]:
             return NetworkItem("route", f"default (IPv{family[-1]})")
-        case ["route4" | "route6", destination, *rest] if "via" in rest and not any(map(_NESTED.fullmatch, rest)):
+        case ["route4" | "route6", destination, *rest] if "via" in rest and not any(map(NESTED.fullmatch, rest)):
             return NetworkItem("route", plain(destination)[:64])
         case ["forwarding", key, "1"]:
             return NetworkItem("forwarding", "IPv6" if key.startswith("ipv6") else "IPv4")

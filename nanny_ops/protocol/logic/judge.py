@@ -176,6 +176,7 @@ def judge(facts: Facts) -> TargetVerdict:
     changes = patch.report.applied_changes or patch.report.pending_changes
     if changes and (patch.report.rolled_back or _was_rolled_back_by_order(facts)):
         reasons.append(_reason("pending_discarded", f"They were: {pending_changes.listed(changes)}."))
+    reasons += _of_clients(patch.report)
     by_code = {reason.code: reason for reason in reasons}
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
@@ -366,6 +367,13 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield _reason("reboot_required", names=report.reboot_why)
     elif report.reboot_required is None and facts.reboot_rule == "if-required" and _changed(patch, []):
         yield _reason("reboot_unknown")
+
+
+def _of_clients(report: PatchReport) -> Iterator[VerdictReason]:
+    """Yield the clients that need a look; one that the update has broken is a loss of the target."""
+    for result, code in (("unwell", "client_unwell"), ("unknown", "client_unchecked")):
+        if clients := [one for one in report.clients if one.result == result]:
+            yield _reason(code, " ".join(f"{one.name}: {one.reason}" for one in clients), (one.name for one in clients))
 
 
 def _of_cautions(report: PatchReport) -> Iterator[VerdictReason]:

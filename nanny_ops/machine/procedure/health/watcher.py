@@ -27,6 +27,7 @@ from nanny_ops.machine.procedure.job_facts import Stage
 from nanny_ops.machine.procedure.probe_checks import Health
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.dependency import MAX_CONNECTIONS
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.progress import WATCH
@@ -270,6 +271,10 @@ class Watcher:
         if self._baseline is not None and self._stage == "after":
             self._collect_evidence(self._baseline, judgement)
             self._store_baseline(self._baseline, judgement)
+        # The pages that were fetched have made an idle application connect to its servers.
+        if last is not None and judgement.course.last_at is not None and (later := last.network.connections()):
+            both = dict.fromkeys([*(context.journal.facts.connections or ()), *later])
+            context.remember(connections=list(both)[:MAX_CONNECTIONS])
 
     def _keep_abilities(self, judgement: Judgement) -> None:
         """Record the abilities of the last look, unless that is an earlier watch's."""

@@ -15,7 +15,7 @@ def test_a_chain_is_patched_from_its_database_up() -> None:
 def test_a_monitor_and_a_shared_database_do_not_serialise_the_fleet() -> None:
     polls = [Use(PROXY, guest, 80) for guest in MANY]
     graph = Graph([*polls, *(Use(guest, DB, 5432) for guest in (*MANY, PROXY))])
-    assert graph.related(MANY[0]) == {DB}
+    assert graph.related(MANY[0]) == {DB, PROXY}
     assert graph.servers(PROXY) == [DB]
 
 

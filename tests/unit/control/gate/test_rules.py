@@ -8,11 +8,14 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
+from nanny_ops.control.dependencies import links
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.gate.rules import TABLE, Rule
 from nanny_ops.control.patching import hold_admin
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.dependency import Connection
 from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.logic import careful
 from tests.fakes.simulated_fleet import TEAM
@@ -104,6 +107,14 @@ def its_client_busy(site: Site) -> None:
     stranger_busy(site)
 
 
+def its_database_busy(site: Site) -> None:
+    site.report("other", body={"addresses": ["192.0.2.7"]})
+    status = patch_status_store.Upkeep(site.machines["app"].cluster, "lxc:100", TEAM)
+    seen = [Connection(address="192.0.2.7", port=5432)]
+    site.database.write_now(lambda tx: patch_status_store.put(tx, links.remember(tx, status, seen, site.now)))
+    stranger_busy(site)
+
+
 def maintenance(site: Site) -> None:
     site.maintain("running", BUSY + 40)
 
@@ -143,6 +154,7 @@ EXPECTED = {
     partner_busy:         "waits      waits      waits      waits",
     name_server_busy:     "waits      waits      waits      waits",
     its_client_busy:      "waits      waits      waits      waits",
+    its_database_busy:    "waits      waits      waits      waits",
     maintenance:          "waits      waits      waits      waits",
     blackout:             "patches    warns      warns      warns",
     minimum_age:          "patches    warns      warns      warns",

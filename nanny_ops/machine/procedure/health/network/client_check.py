@@ -5,6 +5,7 @@ server, so it is no part of this guest's own verdict.
 """
 
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
@@ -137,7 +138,7 @@ class _Client:
         seen = replace(seen, answers=caller.again(context, course, seen))
         course.add(seen, context.pace.tick())
         found = [one for one in difference.find(course, seen, self._unsteady) if self._counts(one, seen)]
-        return [*found, *self._unsubscribed(seen)]
+        return [*found, *self._disconnected(seen)]
 
     def _counts(self, finding: Finding, seen: Look) -> bool:
         unit = seen.find(finding.unit)
@@ -146,12 +147,13 @@ class _Client:
             return False
         return _is_lost_function(finding) or (finding.weight == "starting" and finding.unit in self._owners)
 
-    def _unsubscribed(self, seen: Look) -> list[Finding]:
-        """Return the services that have not come back to a broker; a database's client may wait until it needs that."""
+    def _disconnected(self, seen: Look) -> Iterator[Finding]:
+        """Yield the services that have not connected again; a database's client may wait until it needs that."""
         connected = {(peer.owner, peer.port) for peer in seen.network.outbound if peer.is_open}
-        kept = {(peer.owner, peer.port) for peer in self._peers if peer.is_open and peer.port in BROKER_PORTS}
-        return [
-            loss(Item("service", owner, ""), "changed", f"has not connected to port {port} again", "lost", 0)
-            for owner, port in sorted(kept - connected)
-            if owner in self._owners
-        ]
+        kept = {(peer.owner, peer.port) for peer in self._peers if peer.is_open and peer.owner in self._owners}
+        for owner, port in sorted(kept - connected):
+            item, predicate = Item("service", owner, ""), f"has not connected to port {port} again"
+            if port in BROKER_PORTS:
+                yield loss(item, "changed", predicate, "lost", 0)
+            elif seen.errors.get(owner) and not self._baseline.before.errors.get(owner):
+                yield loss(item, "changed", f"{predicate}, and logs errors", "weak", 0)

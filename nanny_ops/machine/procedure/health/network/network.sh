@@ -8,6 +8,8 @@
 #   net  dhcp                            a program runs that may still get a lease
 #   net  resolver ADDRESS                a name server that programs would ask
 #   net  in|out HEX PORT STATE OWNER     a TCP connection; PORT is the server's
+#   net  listens PORT                    beside loopback
+#   net  neighbour ADDRESS               a machine with which it has exchanged packets, perhaps hours ago
 #   net  read
 export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
 # A simulated guest of the lab must not be given the network of its host.
@@ -91,6 +93,11 @@ connections() {
         END { list("", ""); for (first in inside) list(first "/", named[first]) }'
 }
 
-{ addresses; resolvers | sed 's/^/resolver /'; echo read; connections; } |
+neighbours() {
+    cat net/tcp net/tcp6 | awk '$4 == "0A" && $2 !~ /(7F|^0+01000000):/ && ++count <= 60 { sub(/.*:/, "", $2); print "listens", $2 }'
+    awk '$3 == "0x2" && ++count <= 60 { print "neighbour", $1 }' net/arp
+}
+
+{ addresses; resolvers | sed 's/^/resolver /'; echo read; connections; neighbours; } |
     awk '(size += length($0) + 5) < 15900 { gsub(/ /, "\t"); print "net\t" $0 }'
 echo end

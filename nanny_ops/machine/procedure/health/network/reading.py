@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, ip_address
 from typing import NamedTuple
 
-from nanny_ops.protocol.dependency import MAX_CONNECTIONS, Connection
+from nanny_ops.protocol.dependency import DATA_PORTS, MAX_CONNECTIONS, Connection
 
-#: Interfaces of container engines and of a node's guests, which come and go with those.
+#: Interfaces of container engines, which come and go with their containers.
 NESTED = re.compile(r"(docker|podman|virbr|lxcbr|lxdbr|incusbr|cni|flannel|cali|veth|hassio).*|br-[0-9a-f]{12}")
 #: In place of a port: the question to a name server.
 DNS = "dns"
@@ -51,6 +51,8 @@ class Network:
     resolvers: list[str] = field(default_factory=list)
     inbound: list[Peer] = field(default_factory=list)
     outbound: list[Peer] = field(default_factory=list)
+    public_ports: set[int] = field(default_factory=set)
+    neighbours: list[str] = field(default_factory=list)
     #: Whether each address that was tried has answered on a port, or as :data:`DNS`.
     reached: dict[tuple[str, str], bool] = field(default_factory=dict)
 
@@ -63,6 +65,11 @@ class Network:
             for is_inbound, peers in ((False, self.outbound), (True, self.inbound))
             for peer in peers
         ]
+        # An idle application has no connection to its database, but stays in that guest's ARP table.
+        if ports := self.public_ports & DATA_PORTS:
+            known = {*self.resolvers, *(one.address for one in found)}
+            idle = [address for address in self.neighbours if address not in known]
+            found += [Connection(address=one, port=min(ports), is_inbound=True, is_open=False) for one in idle]
         return list(dict.fromkeys(found))[:MAX_CONNECTIONS]
 
 
@@ -98,14 +105,24 @@ class _Reader:
                 network.default_routes.add(int(version))
             case ["resolver", text]:
                 network.resolvers.append(str(ip_address(text.partition("%")[0])))
-            case ["in" | "out" as way, digits, port, state, owner] if len(port) == 4 and self._is_outside(digits):
-                peer = Peer(str(_decoded(digits)), abs(int(port, 16)), state == _ESTABLISHED, owner.removeprefix("-"))
-                (network.inbound if way == "in" else network.outbound).append(peer)
-            case ["reach", address, port, result]:
-                network.reached[address, port] = result == "yes"
             case [word]:
                 network.is_read |= word == "read"
                 network.has_dhcp_client |= word == "dhcp"
+            case _:
+                self._add_contact(fields)
+
+    def _add_contact(self, fields: list[str]) -> None:
+        network = self.network
+        match fields:
+            case ["in" | "out" as way, digits, port, state, owner] if self._is_outside(_decoded(digits)):
+                peer = Peer(str(_decoded(digits)), _port(port), state == _ESTABLISHED, owner.removeprefix("-"))
+                (network.inbound if way == "in" else network.outbound).append(peer)
+            case ["reach", address, port, result]:
+                network.reached[address, port] = result == "yes"
+            case ["listens", port]:
+                network.public_ports.add(_port(port))
+            case ["neighbour", text] if self._is_outside(IPv4Address(text)):
+                network.neighbours.append(text)
 
     def _add_address(self, address: IPv4Address, *, is_static: bool) -> None:
         self._own.add(address)
@@ -113,8 +130,7 @@ class _Reader:
         if not address.is_link_local and not NESTED.fullmatch(device):
             self.network.addresses.append(Address(str(address), device, subnet, is_static))
 
-    def _is_outside(self, digits: str) -> bool:
-        address = _decoded(digits)
+    def _is_outside(self, address: IPv4Address | IPv6Address) -> bool:
         return not (address.is_loopback or address in self._own or NESTED.fullmatch(self._attachment(address)[0]))
 
     def _attachment(self, address: IPv4Address | IPv6Address) -> tuple[str, str]:
@@ -123,6 +139,10 @@ class _Reader:
             return "", ""
         subnet = max(subnets, key=lambda one: one.prefixlen)
         return self._devices[subnet], str(subnet)
+
+
+def _port(digits: str) -> int:
+    return int.from_bytes(bytes.fromhex(digits[:4]))
 
 
 def _decoded(digits: str) -> IPv4Address | IPv6Address:
