@@ -48,7 +48,7 @@ function follow_pid_file(file,    name, part, pid) {
     name = substr(file, 8, length(file) - 11); pid = first_line(file) + 0
     sub(/^supervise-/, "", name)
     if (split(name, part, "/") == 2 && index(part[2], part[1]) == 1) name = part[2]
-    if (!(pid in parent) || (name in keeper) || (owner_of(pid) in program)) return
+    if (pid == 1 || !(pid in parent) || (name in keeper) || (owner_of(pid) in program)) return
     keeper[name] = "pidfile"; main[name] = pid; stamp[name] = file; owner[pid] = name; names[name] = 1
 }
 function state_of(name) {
