@@ -41,7 +41,7 @@ if [ -d /run/systemd/system ]; then
 else
     service_rows | while read -r name state pid keeper restarts boot ticks stamp _; do
         started=0 failures=0
-        [ "$stamp" = - ] || started=$(stat -c %Y "$stamp")
+        [ "$stamp" = - ] || started=$(stat -c %Y "${NANNY_ROOT:-}$stamp")
         if [ "$restarts" != 0 ] || [ "$state" = respawning ]; then
             failures=$(log_of "$name" --since $((now - 1200)) | grep -c -E ', (exited with return code [1-9]|terminated by signal)')
         fi
