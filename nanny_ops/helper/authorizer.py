@@ -294,6 +294,8 @@ class Authorizer:
             replace(hook, signatures=self._signed(hook, trusted, threshold), threshold=threshold) for hook in hooks
         ]
         plan = replace(job.plan, hooks=signed) if job.plan else None
+        if plan is not None and not policy.bind_snapshots:
+            plan = replace(plan, bind_snapshots=False)
         if _is_release_upgrade(job) or shipped_script.needs_no_signature(policy, job.sha256, keys.values()):
             return replace(job, signatures=[], threshold=0, plan=plan)
         return replace(job, signatures=self._signed(job, trusted, threshold), threshold=threshold, plan=plan)

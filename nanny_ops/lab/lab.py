@@ -1,5 +1,6 @@
 """A lab: a simulated Proxmox VE cluster with real containers, opened and closed as a unit."""
 
+import json
 import os
 import secrets
 import shlex
@@ -12,10 +13,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
+from urllib.parse import parse_qsl
 
 from nanny_ops.errors import SettingsError
 from nanny_ops.lab import cleanup, fault_injection
-from nanny_ops.lab.commands import lab_client, pct
+from nanny_ops.lab.commands import bind_snapshot, lab_client, pct
 from nanny_ops.lab.fixtures import populate
 from nanny_ops.lab.fleet import LabPlan, draw_guests, draw_nodes, stopped_at_first
 from nanny_ops.lab.guests import demo_guest, lxc
@@ -29,6 +31,7 @@ from nanny_ops.lab.pve import routes
 from nanny_ops.lab.pve.api import Api
 from nanny_ops.lab.pve.certificate import Authority
 from nanny_ops.lab.pve.conf import ConfTree
+from nanny_ops.lab.pve.endpoint import snapshot
 from nanny_ops.lab.pve.fault import Faults
 from nanny_ops.lab.pve.ha_manager import Manager
 from nanny_ops.lab.pve.server import Reply, Request, Server
@@ -49,6 +52,7 @@ PROGRAMS: dict[str, tuple[str, tuple[str, ...]]] = {
     "ha-manager": ("ha_command", ()),
     "pveum": ("pveum", ()),
     "pveam": ("pveam", ()),
+    "perl": ("bind_snapshot", ()),
     "pve8to9": ("pve8to9", ()),
     "pvecm": ("pvecm", ("pvecm",)),
     "pveversion": ("pvecm", ("pveversion",)),
@@ -299,19 +303,22 @@ class Lab:
         first = next(iter(nodes))
 
         def answer(request: Request) -> Reply:
-            if request.target.startswith((lab_client.UNLOCK, lab_client.HA_MODE)):
+            if request.target.startswith(lab_client.OWN_PATHS):
                 given = request.headers.get(lab_client.PASSWORD_HEADER.lower(), "")
-                return self._change(request.target, given, password)
+                return self._change(request, given, password)
             return nodes[request.headers[lab_client.NODE_HEADER.lower()]](request)
 
         port = self.server.listen(answer, self._contexts[first], self.address)
         lab_client.Key(port, str(self.ca_file), password, self.plan.version, self.address).write(self.home)
 
-    def _change(self, target: str, given: str, password: str) -> Reply:
+    def _change(self, request: Request, given: str, password: str) -> Reply:
         if not secrets.compare_digest(given, password):
             return Reply(403, "only for the lab's own programs", b"")
-        verb, name = target.split("/")[-2:]
-        if target.startswith(lab_client.UNLOCK):
+        if request.target == lab_client.BIND_SNAPSHOT:
+            upid = snapshot.without_binds(self.api, **dict(parse_qsl(request.body.decode())))
+            return Reply(200, "OK", json.dumps({"data": upid}).encode())
+        verb, name = request.target.split("/")[-2:]
+        if request.target.startswith(lab_client.UNLOCK):
             self.cluster.update(int(name), lock=None)
         elif name not in self.cluster.nodes:
             return Reply(500, f"no such cluster node '{name}'", b"")
@@ -332,7 +339,7 @@ def write_programs(directory: Path, python: Sequence[str], node: pct.Node) -> No
     """Write the scripts that start the simulated programs of a node."""
     for program, (module, first) in PROGRAMS.items():
         fixed = [*python, "-m", f"nanny_ops.lab.commands.{module}", str(node.directory), node.name, node.prefix, *first]
-        shortcut = pct.exec_in_shell(node) if program == "pct" else ""
+        shortcut = {"pct": pct.exec_in_shell(node), "perl": bind_snapshot.OTHER_SCRIPTS}.get(program, "")
         script = directory / program
         script.write_text(f'#!/bin/sh\nunset PWD\n{shortcut}exec {shlex.join(fixed)} "$@"\n')
         script.chmod(0o755)

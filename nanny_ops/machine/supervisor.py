@@ -139,7 +139,9 @@ class Supervisor:
                 prune = PruneRun(self.directory, job, self.connect, self.pace, inside=inside, root=self.root)
                 return prune.execute(busy)
             if isinstance(job, RollbackJob):
-                return RollbackRun(self.directory, job, journal, self.connect, self.pace, root=self.root).execute(busy)
+                inside = partial(self._target, job, stack)
+                back = RollbackRun(self.directory, job, journal, self.connect, self.pace, root=self.root, inside=inside)
+                return back.execute(busy)
             return self._reboot(job, journal, stack.close)
 
     def _reboot(self, job: RebootJob, journal: Journal, release: Callable[[], None]) -> JobResult:
@@ -298,7 +300,7 @@ class Supervisor:
             notes=notes,
         )
 
-    def _target(self, job: ScriptJob | PruneJob | ReadinessJob, stack: ExitStack) -> Target:
+    def _target(self, job: ScriptJob | PruneJob | RollbackJob | ReadinessJob, stack: ExitStack) -> Target:
         if job.vmid is None or job.guest == "lxc":
             return self.choose(job.vmid, self.environ)
         jobs_dir = self.directory.parent

@@ -9,6 +9,7 @@ from annotated_types import Ge, Le, MaxLen
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
 from nanny_ops.protocol.installed import InstalledReport
+from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.rehearsal import Rehearsal
@@ -283,6 +284,9 @@ class Protection:
     kept: bool = True
     #: Whether it was removed later; set by the control plane.
     removed_since: bool = False
+    #: Of a backup: the line of shell that restores it on the node, and what that destroys.
+    restore_command: Sentence = ""
+    restore_losses: Sentence = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -344,6 +348,8 @@ class PatchReport:
     images: Annotated[list[ImageUpdate], MaxLen(MAX_SERVICES)] = field(default_factory=list)
     #: The updated projects that have data outside the snapshot; nothing rolls such a guest back by itself.
     outside_data: Annotated[list[Name], MaxLen(MAX_SERVICES)] = field(default_factory=list)
+    #: The state on bind mounts and shares, as of the end of the job or its rollback; null if none was found.
+    outside_state: OutsideState | None = None
     #: The applications of the guest that have an updater, after the job; null if the job has not looked.
     updaters: Annotated[list[Updater], MaxLen(MAX_UPDATERS)] | None = None
     #: With ``run_updaters``: what happened to each of them.
@@ -417,6 +423,10 @@ class PatchReport:
     def suspected_changes(self) -> list[str]:
         """Return the applied changes if the guest was well until its reboot; they are suspected before any package."""
         return [] if self.losses() or self.failed_packages() else self.applied_changes
+
+    def why_no_rollback(self) -> str:
+        """Return why data outside the snapshot forbids an unattended rollback; empty if it does not."""
+        return why_no_rollback(self.outside_data, self.outside_state)
 
     def snapshot_name(self) -> str | None:
         """Return the snapshot from before this job; empty if it has none any more, and None if it does not say."""

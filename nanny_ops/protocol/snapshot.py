@@ -9,6 +9,8 @@ from typing import Literal
 PREFIX = "nanny-"
 #: What follows it in the name of the snapshot from which a rehearsal makes its clone.
 REHEARSAL = "rehearsal-"
+#: What ends the name of a snapshot that leaves out bind mounts. A name, unlike a description, cannot be edited.
+BIND = "-bind"
 _MAKER = re.compile(r"Made before operation ([A-Za-z0-9][A-Za-z0-9._-]{0,127});")
 
 SnapshotKind = Literal["snapshot", "backup"]
@@ -21,6 +23,21 @@ SnapshotState = Literal["made", "kept", "rolled_back", "removed", "gone", "forei
 def description(operation_id: str) -> str:
     """Return the description of a snapshot in Proxmox VE."""
     return f"Made before operation {operation_id}; removed by age and count."
+
+
+def skips_mounts(name: str) -> bool:
+    """Return whether a snapshot leaves out bind mounts, so that Proxmox VE's own rollback and removal fail."""
+    return name.startswith(PREFIX) and name.endswith(BIND)
+
+
+def removal_command(program: str, vmid: int | str, name: str) -> str:
+    """Return the command with which an admin removes a snapshot; ``program`` is ``pct`` or ``qm``."""
+    return f"{program} delsnapshot {vmid} {name}" + (" --force" if skips_mounts(name) else "")
+
+
+def rollback_command(program: str, vmid: int, name: str) -> str:
+    """Return the command with which an admin rolls back to a snapshot."""
+    return f"nanny-ops snapshot rollback {name}" if skips_mounts(name) else f"{program} rollback {vmid} {name}"
 
 
 def maker_of(text: str) -> str:

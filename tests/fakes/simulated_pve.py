@@ -11,6 +11,7 @@ from urllib.parse import quote, urlencode
 from nanny_ops.lab.commands import pvecm
 from nanny_ops.lab.pve import routes
 from nanny_ops.lab.pve.api import Api
+from nanny_ops.lab.pve.endpoint.snapshot import without_binds
 from nanny_ops.lab.pve.ha_manager import ROUND, Manager
 from nanny_ops.lab.pve.server import Request
 from nanny_ops.lab.pve.state.availability import HaResource
@@ -177,6 +178,11 @@ class Direct:
         """Do what root's ``pct unlock`` does."""
         self.pve.before_request("PUT", f"unlock/{guest.vmid}")
         self.pve.state.update(guest.vmid, lock=None)
+
+    def bind_snapshot(self, verb: str, guest: Location, name: str, description: str = "") -> str:
+        """Do what root's ``snapshot_task.pl`` does."""
+        self.pve.before_request("POST", f"bind-snapshot/{verb}")
+        return without_binds(self.pve.api, self.node, verb, str(guest.vmid), name, description)
 
     def _ask(self, method: str, path: str, parameters: dict[str, Any]) -> Any:
         self.pve.before_request(method, path)

@@ -97,6 +97,8 @@ class Patch(JobOperation[PatchRecord]):
             script = Script(id=record.script_id, content=content, sha256=hashlib.sha256(content).hexdigest())
             # Probe commands are refused as where scripts must be signed: the permission to upgrade does not cover them.
             plan = await plan_of(_for_release_upgrade(record), scripts, target=target, signed=True)
+        if plan is not None and plan.protect.endswith("snapshot"):
+            plan = replace(plan, bind_snapshots=self._policy.bind_snapshots)
         job = ScriptJob(
             job_id=order.id,
             vmid=vmid_of(order),

@@ -29,6 +29,7 @@ class Rollback(JobOperation[OrderRecord]):
             operation_id=str(record.spec.get("made_before", "")),
             timeout_seconds=record.timeout_seconds,
             start=record.spec.get("start") is True,
+            guards_state=record.spec.get("guards_state") is True,
         )
 
     def result(self, order: Order, finding: Finding) -> OrderResult:

@@ -191,6 +191,7 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
         ("image updates", "images", policy.images),
         ("updaters", "updaters", policy.updaters),
         ("rehearsals", "rehearsals", policy.rehearsals),
+        ("bind snapshots", "bind-snapshots", policy.bind_snapshots),
         ("release upgrades", "release-upgrades", RELEASE_UPGRADE in policy.operations),
     ):
         rows.append((name, "allowed" if is_allowed else f"not allowed; 'nanny-agent allow {feature}' allows them"))

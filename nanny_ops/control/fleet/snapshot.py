@@ -37,6 +37,7 @@ MISSED_AFTER, NOTICE = timedelta(hours=1), timedelta(days=7)
 #: Days that rows of removed snapshots and backups are kept.
 KEPT_DAYS = 90
 LISTS = "guest.snapshots"
+HALF_REMOVED = "Its removal in Proxmox VE has not ended, so nanny-ops removes it and its lock."
 VANISHED = "Proxmox VE does not list it any more, and no order of nanny-ops removed it."
 
 
@@ -151,6 +152,16 @@ def _note_presence(tx: Tx, row: Snapshot, listed: ListedSnapshot, read: Reading,
         )
     if _was_missed(row, now) and row.expires_at is not None:
         seen = replace(seen, expires_at=max(row.expires_at, now + NOTICE))
+    # Proxmox VE's own removal fails at the bind mount, and its lock keeps the guest from starting. A row with a reason
+    # has been through this, and is tried again daily.
+    is_noticed = bool(row.reason) and row.expires_at is not None
+    if (
+        listed.incomplete
+        and protocol.skips_mounts(row.name)
+        and row.state in ("kept", "rolled_back")
+        and not is_noticed
+    ):
+        seen = replace(seen, expires_at=now, reason=HALF_REMOVED)
     if seen != row:
         snapshot_store.put(tx, seen, known=True)
 

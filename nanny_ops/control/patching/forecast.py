@@ -220,7 +220,9 @@ class Forecast:
             return Shield(gap="A host has no snapshot or backup.")
         guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
-        setting = GuestSetting(summary.vmid, guest.body if guest else {}, storages, token, falls_back)
+        setting = GuestSetting(
+            summary.vmid, guest.body if guest else {}, storages, token, falls_back, self._bind_snapshots(agent)
+        )
         shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
         if shield.kind == "snapshot" and self._work.names_lost_snapshots:
             start = min(self._work.starts, default=self._now)
@@ -234,7 +236,8 @@ class Forecast:
             return shield
         guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
         storages = self._storages_of(summary.scope).get(machine.node, {})
-        obstacle = forecast_room.obstacle(self._tx, terms, guest, storages) if guest else ""
+        is_allowed = bool(self._bind_snapshots(agent))
+        obstacle = forecast_room.obstacle(self._tx, terms, guest, storages, bind_snapshots=is_allowed) if guest else ""
         if not obstacle:
             return shield
         if not supports(agent, WAY_BACK_CHECK):
@@ -346,6 +349,10 @@ class Forecast:
             except (Conflict, NoScriptForTarget, NotFound, ValidationFailed) as error:
                 self._drafts[key] = "", error.message
         return self._drafts[key]
+
+    def _bind_snapshots(self, agent: Agent) -> bool | None:
+        policy = self._policy(agent)
+        return policy.bind_snapshots if policy else None
 
     def _policy(self, agent: Agent) -> PolicyReport | None:
         if agent.id not in self._policies:

@@ -8,18 +8,19 @@ from typing import Any, Literal
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage, guest_disks
-from nanny_ops.protocol.agents.policy import JobToken
+from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS, JobToken
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, backup_gap
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, backup_gap, bind_keys, can_skip_mounts
 from nanny_ops.protocol.snapshot import maker_of
 
 NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
 FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 FREE_ROOM = "It has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their room."
+SKIPS_MOUNTS = "Its snapshot leaves out its bind mounts; it is not rolled back if a database there has changed."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
 
 
@@ -48,6 +49,8 @@ class GuestSetting:
     token: JobToken
     #: Whether its agent makes a backup in place of a preferred snapshot.
     falls_back: bool
+    #: Whether its node allows snapshots that leave out bind mounts; None if its agent cannot make those.
+    bind_snapshots: bool | None = None
     #: The kind of the guest, and whether it runs.
     kind: str = ""
     is_running: bool = False
@@ -69,10 +72,19 @@ def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shiel
     if options.protect == "require-backup":
         own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
     else:
-        own_gap = of_disks(guest.body, guest.storages).gap
+        own_gap = of_disks(guest.body, guest.storages, bind_snapshots=bool(guest.bind_snapshots)).gap
     found = _expected(options, guest, now, is_left_open=is_left_open)
+    if options.protect != "require-backup" and _lacks_only_permission(guest):
+        found = replace(found, remarks=[*found.remarks, ALLOW_BIND_SNAPSHOTS])
     may_hang = found.kind != "none" and guest.is_running and protection.allows_fuse(guest.body)
     return replace(found, own_gap=own_gap, remarks=[*found.remarks, FUSE] if may_hang else found.remarks)
+
+
+def _lacks_only_permission(guest: GuestSetting) -> bool:
+    """Return whether a container with bind mounts would get a snapshot if its node allowed that."""
+    if guest.bind_snapshots is not False or not can_skip_mounts(guest.body):
+        return False
+    return of_disks(guest.body, guest.storages, bind_snapshots=True).kind == "snapshot"
 
 
 def _expected(options: PatchOptions, guest: GuestSetting, now: datetime, *, is_left_open: bool) -> Shield:
@@ -108,7 +120,7 @@ def token_gap(token: JobToken, path: str, *privileges: str) -> str:
 def _snapshot(guest: GuestSetting) -> Shield:
     if gap := _guest_gap(guest, "VM.Snapshot"):
         return Shield(gap=gap, by_token=True)
-    found = of_disks(guest.body, guest.storages)
+    found = of_disks(guest.body, guest.storages, bind_snapshots=bool(guest.bind_snapshots))
     if found.kind == "none":
         return found
     remarks, claims, disks = list(found.remarks), {}, guest_disks.of(guest.body).values()
@@ -129,14 +141,18 @@ def _snapshot(guest: GuestSetting) -> Shield:
         f"It may stand still for minutes while a snapshot of its {_gib(size)} of qcow2 on {name} is made or removed."
         for name, size in guest.stalls.items()
     ]
+    if bind_keys(guest.body):
+        remarks.append(SKIPS_MOUNTS)
     if guest.snapshot_series:
         remarks.append(protection.series_warning(guest.snapshot_series))
     return replace(found, remarks=remarks, claims=claims)
 
 
-def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage]) -> Shield:
+def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage], *, bind_snapshots: bool) -> Shield:
     """Return whether a guest's disks allow a snapshot on the storages of its node."""
     disks = guest_disks.of(config)
+    if bind_snapshots and can_skip_mounts(config):
+        disks = {key: volume for key, volume in disks.items() if key not in bind_keys(config)}
     doubt, used = "" if disks else "Its disks are unknown.", {}
     for key, volume in disks.items():
         if (found := order_capacity.VOLUME.match(volume)) is None:

@@ -14,11 +14,15 @@ from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import HA_STANDSTILL, StorageSetup
 
 
-def obstacle(tx: Tx, options: PatchOptions, guest: Guest, storages: Mapping[str, Storage]) -> str:
+def obstacle(
+    tx: Tx, options: PatchOptions, guest: Guest, storages: Mapping[str, Storage], *, bind_snapshots: bool
+) -> str:
     """Return the first obstacle that the last reports show, with its remedy; empty if they show none."""
     has_snapshot = False
     if options.protect.endswith("snapshot"):
-        has_snapshot = forecast_protection.of_disks(guest.body, storages).kind == "snapshot"
+        has_snapshot = (
+            forecast_protection.of_disks(guest.body, storages, bind_snapshots=bind_snapshots).kind == "snapshot"
+        )
     written = protection.system_storages(guest.kind, guest.body)
     setups, pools = guest_disks.setups(tx, guest), guest_disks.thin_pools(tx, guest)
     for name in guest_disks.storages_of(guest.body):

@@ -28,13 +28,15 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure import undone_patch
-from nanny_ops.control.patching.store import prune_store
+from nanny_ops.control.patching.store import patch_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
 from nanny_ops.protocol.snapshot import SnapshotRow
+from nanny_ops.protocol.text.plural import first_of
 
 #: Outcomes after which the guest was rolled back, and those after which it may have been.
 DONE = (Outcome.OK, Outcome.TARGET_STOPPED)
@@ -84,6 +86,8 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         spec = {"snapshot": request.snapshot, "made_before": made_before, "timeout_seconds": request.timeout_seconds}
         if request.start:
             spec["start"] = True
+        if isinstance(request, AutomaticRollback) and _outside_files(tx, made_before):
+            spec["guards_state"] = True
         return Draft(target=target.name, vmid=guest.vmid, spec=spec)
 
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
@@ -143,6 +147,12 @@ def preview(tx: Tx, person: Person, snapshot_id: str, now: datetime) -> Rollback
         warnings=_warnings(tx, guest, row.name) if guest else [],
         refusal=refusal,
     )
+
+
+def _outside_files(tx: Tx, patch_id: str | None) -> list[str]:
+    """Return the files with state that the snapshot of a patch lacks; only the changed ones if it has seen any."""
+    state = restored(patch_store.report_of(tx, patch_id or "") or {}).outside_state
+    return (state.changed or state.files) if state else []
 
 
 def _undoes_upgrade(tx: Tx, row: snapshot_store.Snapshot) -> bool:
@@ -225,6 +235,8 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
     if changes := guest.body.get("pending_changes"):
         warnings.append(f"Its pending changes in Proxmox VE are discarded ({pending_changes.listed(changes)}).")
+    if row and (files := _outside_files(tx, row.operation_id)):
+        warnings.append(f"The snapshot lacks {first_of(files, 3)}. The old programs may fail on the newer data.")
     if guest.lock:
         warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE rolls no locked guest back.")
     if guest.body.get("ha_state") == "error":

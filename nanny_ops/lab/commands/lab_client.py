@@ -20,6 +20,8 @@ FILE = "access.json"
 NODE_HEADER = "X-Lab-Node"
 #: Prefixes of the paths that are not part of Proxmox VE's API, and the header that they require.
 UNLOCK, HA_MODE, PASSWORD_HEADER = "/lab/unlock/", "/lab/ha-mode/", "X-Lab-Password"
+BIND_SNAPSHOT = "/lab/bind-snapshot"
+OWN_PATHS = (UNLOCK, HA_MODE, BIND_SNAPSHOT)
 #: Seconds for one answer, for a whole task, and between two polls.
 REQUEST_TIMEOUT, TASK_TIMEOUT, PAUSE = 60.0, 600.0, 0.05
 #: Prefix of Proxmox VE's message -> exit code, which is a leftover errno.
@@ -94,6 +96,11 @@ class LabClient:
             raise Refused("no lock found trying to remove any lock")
         self._send("POST", f"{UNLOCK}{vmid}", {}, {PASSWORD_HEADER: self.key.password})
 
+    def bind_snapshot(self, verb: str, vmid: int, name: str, description: str) -> str:
+        """Start a task for a snapshot that leaves out bind mounts, and return its UPID. Raises ApiError."""
+        form = {"node": self.node, "verb": verb, "vmid": vmid, "name": name, "description": description}
+        return str(self._send("POST", BIND_SNAPSHOT, form, {PASSWORD_HEADER: self.key.password}))
+
     def set_ha_mode(self, verb: str, node: str) -> None:
         """Enable or disable a node's HA maintenance mode, which no call of the API can do. Raises ApiError."""
         self._send("POST", f"{HA_MODE}{verb}/{quote(node, safe='')}", {}, {PASSWORD_HEADER: self.key.password})
@@ -117,7 +124,7 @@ class LabClient:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the lab's CA has no keyUsage, as most clusters' CAs
         connection = http.client.HTTPSConnection(self.key.host, self.key.port, timeout=REQUEST_TIMEOUT, context=context)
         form = urlencode(parameters, doseq=True)
-        target = (path if path.startswith((UNLOCK, HA_MODE)) else f"/api2/json{path}") + (
+        target = (path if path.startswith(OWN_PATHS) else f"/api2/json{path}") + (
             f"?{form}" if form and method in {"GET", "DELETE"} else ""
         )
         body = form if method in {"POST", "PUT"} else None

@@ -60,6 +60,8 @@ class Plan:
     backup_storage: str = ""
     #: Leave that backup unmarked and unprotected, so that no job takes it for one to remove.
     keep_backups: bool = False
+    #: Whether a snapshot may leave out bind mounts. The node's policy says that, and no order.
+    bind_snapshots: bool = False
     rollback: Rollback = "auto"
     #: Whether the health check takes a lost function for broken, and not for degraded.
     undo_losses: bool = False

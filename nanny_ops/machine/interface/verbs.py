@@ -316,6 +316,8 @@ class RollbackJob:
     guest: Literal["lxc", "qemu"] = "lxc"
     #: Whether to start the guest afterwards even if it is stopped now.
     start: bool = False
+    #: Whether to refuse if the state outside the snapshot has changed, since no person has decided on this rollback.
+    guards_state: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -27,6 +27,7 @@ from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, may_pass
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
@@ -35,6 +36,7 @@ from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.machine.targets import target_lock
+from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import REASON_CAP
 from nanny_ops.protocol.pve import pending_changes
@@ -78,6 +80,8 @@ class RollbackRun:
     pace: Pace = field(default_factory=Pace)
     now: Callable[[], float] = time.time
     root: RootApi = ROOT
+    #: Returns the guest as a place where programs run; only the comparison of its outside state needs it.
+    inside: Callable[[], Target] | None = None
 
     def execute(self, busy: str = "") -> JobResult:
         """Finish the order and return its result; ``busy`` is the reason if another job has the guest."""
@@ -130,10 +134,18 @@ class RollbackRun:
         try:
             self._check_maker(steps, guest)
             steps.check(BUSY)
+            self._check_outside_state(steps)
         except ProxmoxError as error:
             if isinstance(error, ProxmoxGone):
                 steps.pve.find()  # says where it has moved to
             raise StepFailed(_refusal(error), f"{error.message} {UNCHANGED}") from error
+
+    def _check_outside_state(self, steps: GuestRollback) -> None:
+        if not self.job.guards_state:
+            return
+        record = Records(self.directory.parent).named(self.job.vmid, steps.name)
+        if obstacle := guard.obstacle_of_order(steps.pve, self.inside() if self.inside else None, record):
+            raise RollbackUnsafe(obstacle)
 
     def _check_maker(self, steps: GuestRollback, guest: Guest) -> None:
         name = self.job.snapshot

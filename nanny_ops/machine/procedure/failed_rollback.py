@@ -12,6 +12,7 @@ from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.root import RootApi
 from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.snapshot import rollback_command
 
 LOCK = "rollback"
 #: Lines of the task's log that a reason quotes, and characters of each.
@@ -66,7 +67,7 @@ def way_out(api: Api, guest: Guest, name: str) -> str:
             f"'lvcreate -kn -n VOLUME -s GROUP/snap_VOLUME_{name}' creates it again from the snapshot."
         )
     program, vmid = guest.program, guest.vmid
-    commands = f"'{program} unlock {vmid}', '{program} rollback {vmid} {name}' and '{program} start {vmid}'"
+    commands = f"'{program} unlock {vmid}', '{rollback_command(program, vmid, name)}' and '{program} start {vmid}'"
     return f"{first or 'Mend what the task has reported.'} Then run {commands}."
 
 

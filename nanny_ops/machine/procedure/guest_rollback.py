@@ -24,7 +24,9 @@ from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import failed_rollback, start_check
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.outside_state import sources
 from nanny_ops.machine.procedure.pve_guest import PveGuest
+from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import ha, power, snapshot, task, thin_pool
 from nanny_ops.machine.proxmox import pending as pending_settings
@@ -104,6 +106,8 @@ class GuestRollback:
         self._check_snapshot(guest)
         status = power.current(api, guest)
         self._check_volumes(guest, status)
+        if record := Records(self.directory.parent).named(guest.vmid, self.name):
+            sources.check_mounted(record.sources)
         if not self.revives:
             ha.check(guest, status)
         if obstacle := start_check.ha_obstacle(api, self.root, guest, status, states=(*HA_AT_REST, ha.FAILED)):
@@ -117,7 +121,7 @@ class GuestRollback:
         Raises RollbackInterrupted, after which the guest must not be started. After any other ProxmoxError its disks
         are unchanged, unless :attr:`has_task` holds: that task may still be running. Raises StepFailed if it has moved.
         """
-        api, guest = self.pve.api, self.pve.find()
+        api, guest = snapshot.task_reader(self.pve.api, self.root, self.name), self.pve.find()
         if not self.has_task:
             self._begin(guest, must_run=must_run)
         try:
@@ -202,7 +206,7 @@ class GuestRollback:
         # The task stops the guest behind the back of HA, which would try to start it and then relocate it.
         if ha.manages(status):
             self._stop_through_ha(guest, status, must_run=must_run)
-        self.journal.note(rollback_task=snapshot.begin_rollback(self.pve.api, guest, self.name).text)
+        self.journal.note(rollback_task=snapshot.begin_rollback(self.pve.api, guest, self.name, self.root).text)
 
     def _stop_through_ha(self, guest: Guest, status: dict[str, Any], *, must_run: bool) -> None:
         """Have HA keep the guest stopped. Raises ProxmoxError; StepFailed if HA has moved it meanwhile."""

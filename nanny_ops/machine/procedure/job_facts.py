@@ -12,6 +12,7 @@ from msgspec import UNSET, Struct, UnsetType, field
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Intake, Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
@@ -188,6 +189,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     strays: list[str] = field(default_factory=list)
     #: What to do about the lock that the failed removal of a snapshot has left on the guest.
     lock_left: str = ""
+    #: The state on bind mounts and shares at its last comparison; None if the guest has none.
+    outside_state: OutsideState | None = None
 
     # The script
     #: Whether the target was protected and ran; from then on, the post hooks that always run are due.

@@ -16,6 +16,7 @@ from nanny_ops.machine.targets.vm_exec import VmExec
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve.protection import HA_STANDSTILL
+from nanny_ops.protocol.pve.volume import bind_keys
 
 #: Seconds to wait for a busy guest.
 BUSY = 300.0
@@ -159,5 +160,5 @@ def why_no_snapshot(pve: PveGuest) -> str:
         conf: dict[str, Any] = pve.api.get(f"{pve.find().path}/config")
     except ProxmoxError:
         return ""
-    bound = [key for key, value in sorted(conf.items()) if key.startswith("mp") and str(value).startswith("/")]
+    bound = bind_keys(conf)
     return f" Bind mounts prevent it: {', '.join(bound)}." if bound else ""

@@ -24,7 +24,7 @@ from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.snapshot_record import BACKUPS, Record, Records
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.proxmox import backup, power, snapshot
+from nanny_ops.machine.proxmox import backup, power, restore_advice, snapshot
 from nanny_ops.machine.proxmox.guest import is_unfinished
 from nanny_ops.machine.proxmox.task import Upid, has_ended
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -32,7 +32,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT
 from nanny_ops.protocol.patch_report import MAX_PATHS, Protection
 from nanny_ops.protocol.pve.volume import backup_gap
-from nanny_ops.protocol.snapshot import backup_name, backup_note, description, maker_of
+from nanny_ops.protocol.snapshot import BIND, backup_name, backup_note, description, maker_of
 from nanny_ops.protocol.text import clock
 from nanny_ops.protocol.text.plural import counted
 
@@ -209,15 +209,18 @@ def _stale(context: JobContext, remaining: list[Record], needless: bool) -> list
 def _snapshot(context: JobContext, pve: PveGuest) -> str:
     """Create a snapshot; its name is recorded before the request to Proxmox VE is sent. Raises ProxmoxError."""
     guest = pve.find()
-    if not snapshot.possible(pve.api, guest):
+    is_ordinary = snapshot.possible(pve.api, guest)
+    if not is_ordinary and not storage_room.may_skip_mounts(context, pve):
         raise SnapshotImpossible(f"A storage of {guest} does not support snapshots.{preflight.why_no_snapshot(pve)}")
     protection_check.before_snapshot(context, pve)
     now = context.now().astimezone(UTC)
-    purpose = f"{now:%Y%m%d%H%M%S}-{_random_suffix(context)}"
+    purpose = f"{now:%Y%m%d%H%M%S}-{_random_suffix(context)}" + ("" if is_ordinary else BIND)
     record = Record(vmid=pve.vmid, name=snapshot.name_for(purpose), job_id=context.job.job_id, made=now.timestamp())
     context.records.add(replace(record, pinned=True))
     context.journal.note(snapshot=record.name, protecting=True)
-    created = snapshot.create(pve.api, guest, purpose, description(context.job.job_id), pace=context.pace)
+    created = snapshot.create(
+        pve.api, guest, purpose, description(context.job.job_id), pace=context.pace, root=context.root
+    )
     at = clock.stamp(datetime.fromtimestamp(created.made, UTC))
     protection = Protection(kind="snapshot", name=created.name, made_at=at, ours=True, upid=created.upid)
     context.journal.note(protection=protection)
@@ -352,10 +355,15 @@ def _note_backup(context: JobContext, pve: PveGuest, entry: dict[str, Any], orig
     backup = replace(origin, kind="backup", name=volume, storage=volume.partition(":")[0], made_at=created_at)
     context.journal.note(protection=backup)
     try:
-        gap = backup_gap(pve.api.get(f"{pve.find().path}/config"))
+        guest = pve.find()
+        conf = pve.api.get(f"{guest.path}/config")
     except ProxmoxError:
         gap = "Whether mounted data is in the backup is unknown."
-    context.journal.note(protection_remark=gap)
+    else:
+        gap = backup_gap(conf)
+        command, losses = restore_advice.command(guest, conf, volume), restore_advice.losses(guest, conf)
+        backup = replace(backup, restore_command=command, restore_losses=losses[:1000])
+    context.journal.note(protection=backup, protection_remark=gap)
     return gap
 
 

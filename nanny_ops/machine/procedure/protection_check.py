@@ -8,9 +8,11 @@ from typing import Any
 from nanny_ops.errors import MachineError, SnapshotImpossible
 from nanny_ops.machine.procedure import storage_room
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.outside_state import sources
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.target_query import Query, run_queries
 from nanny_ops.machine.proxmox import snapshot, thin_pool, zfs
+from nanny_ops.machine.proxmox.bind_mounts.config import mounts_of
 from nanny_ops.machine.proxmox.guest import to_int
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.logic.package_list import plain
@@ -29,6 +31,8 @@ def before_snapshot(context: JobContext, pve: PveGuest) -> None:
     guest = pve.find()
     conf, options = pve.api.get(f"{guest.path}/config"), snapshot.storage_options(pve.api)
     _check_fuse(context, pve, conf)
+    if mounts_of(conf) and pve.status().get("status") == "running":
+        sources.check_responsive(context.target)
     for storage in snapshot.storages_of(guest, conf):
         if (room := storage_room.read(context, pve, storage)) is not None:
             row = options.get(storage, {"storage": storage})

@@ -2,11 +2,19 @@
 
 from contextlib import suppress
 
-from nanny_ops.errors import MachineError, ProxmoxError, ProxmoxGone, ProxmoxUnreachable, RollbackInterrupted
+from nanny_ops.errors import (
+    MachineError,
+    ProxmoxError,
+    ProxmoxGone,
+    ProxmoxUnreachable,
+    RollbackInterrupted,
+    RollbackUnsafe,
+)
 from nanny_ops.machine.procedure import guest_state, probe
 from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, may_pass
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.proxmox import snapshot
@@ -133,6 +141,7 @@ def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Pro
         try:
             if not steps.has_task:
                 steps.check(snapshot.IDLE)
+                _check_outside_state(context)
                 _note_discarded(context, protection)
             steps.run(must_run=ran)
         except StepFailed as error:
@@ -148,6 +157,12 @@ def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Pro
             context.pace.sleep(PAUSE)
         else:
             return
+
+
+def _check_outside_state(context: JobContext) -> None:
+    """Raise RollbackUnsafe if the state outside the snapshot has changed while the rollback had to wait."""
+    if obstacle := guard.obstacle(context):
+        raise RollbackUnsafe(obstacle)
 
 
 def _give_up(steps: GuestRollback, error: ProxmoxError, *, ran: bool) -> str:

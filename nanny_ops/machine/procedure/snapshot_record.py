@@ -5,7 +5,7 @@ Only recorded snapshots are ever removed; a matching name alone is not enough.
 
 import json
 import re
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from nanny_ops.machine.system import atomic_file
@@ -25,6 +25,9 @@ class Record:
     made: float
     #: True until its patch has succeeded. Later jobs leave such a snapshot: it may be the only way back.
     pinned: bool = False
+    #: The size and time of each file with state outside the snapshot, and the node's mount of each bind mount's source.
+    stamps: dict[str, str] = field(default_factory=dict)
+    sources: dict[str, str] = field(default_factory=dict)
 
 
 class Records:
@@ -37,7 +40,9 @@ class Records:
     def add(self, record: Record) -> None:
         """Write a record to disk. Raises OSError."""
         self._folder.mkdir(mode=0o700, exist_ok=True)
-        atomic_file.replace(self._path(record), json.dumps(asdict(record)).encode())
+        # An agent that has gone back to 0.5 skips a record with a field that it does not know.
+        fields = {name: value for name, value in asdict(record).items() if value != {}}
+        atomic_file.replace(self._path(record), json.dumps(fields).encode())
 
     def remove(self, record: Record) -> None:
         """Delete the record of a snapshot that does not exist any more. Raises OSError."""
@@ -54,6 +59,10 @@ class Records:
             if record.vmid == vmid and _NAME.fullmatch(record.name):
                 records.append(record)
         return sorted(records, key=lambda record: (record.made, record.name))
+
+    def named(self, vmid: int, name: str) -> Record | None:
+        """Return the record of one snapshot; None if another node has made it."""
+        return next((record for record in self.of(vmid) if record.name == name), None)
 
     def _path(self, record: Record) -> Path:
         return self._folder / f"{record.vmid}.{record.name}.json"

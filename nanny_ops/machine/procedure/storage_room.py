@@ -19,7 +19,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.thin_pool import ThinPool
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, can_skip_mounts
 
 #: Free bytes from which a storage is taken to have room for any update, so that the script is not told of it.
 AMPLE = 32 * 1024**3
@@ -64,7 +64,14 @@ def check(context: JobContext, pve: PveGuest) -> None:
 
 def will_get_snapshot(context: JobContext, pve: PveGuest) -> bool:
     """Return whether the order asks for a snapshot, and the guest's disks allow one. Raises ProxmoxError."""
-    return context.plan.protect.endswith("snapshot") and snapshot.possible(pve.api, pve.find())
+    if not context.plan.protect.endswith("snapshot"):
+        return False
+    return snapshot.possible(pve.api, pve.find()) or may_skip_mounts(context, pve)
+
+
+def may_skip_mounts(context: JobContext, pve: PveGuest) -> bool:
+    """Return whether the guest has bind mounts that its snapshot may leave out. Raises ProxmoxError."""
+    return context.plan.bind_snapshots and can_skip_mounts(pve.api.get(f"{pve.find().path}/config", current=1))
 
 
 def read(context: JobContext, pve: PveGuest, storage: str) -> Room | None:

@@ -34,6 +34,7 @@ from nanny_ops.machine.procedure.health import readability, result, stoppage, up
 from nanny_ops.machine.procedure.health.network import client_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
+from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.updaters import listing as updater_listing
 from nanny_ops.machine.procedure.updaters import results as updater_results
@@ -135,6 +136,7 @@ class Workflow:
             applications=facts.applications,
             images=update.results(context),
             outside_data=update.outside_data(context),
+            outside_state=facts.outside_state,
             updaters=facts.updaters,
             updater_results=updater_results.for_report(context),
             hooks=context.hooks,
@@ -171,6 +173,7 @@ class Workflow:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
             self._pull()
+        guard.note_before(context)
         context.journal.note(ready=True)
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
             self._step(hook.step_name(number), partial(hook.run, context, number))
@@ -237,6 +240,7 @@ class Workflow:
                 context.attempt(hook.step_name(number), partial(hook.run, context, number))
         if context.journal.facts.script_begun:
             self._compare(run_result)
+            guard.review(context)
         self._clean_up(run_result)
         restored = context.attempt("restore", lambda: guest_state.restore(context))
         rebalancing.resume(context)
@@ -348,13 +352,10 @@ class Workflow:
         end = ending.of_failure(failure)
         if step_end.is_broken(end) and updater_results.has_run(self.context):
             self.context.remember(suspects=updater_suspects.after_failure(self.context.journal.facts))
-        outside = update.outside_data(self.context)
+        outside = guard.obstacle(self.context)
         if step_end.follows(end) is Next.ROLL_BACK and rollback.possible(self.context) and not outside:
             return self._roll_back(run_result, failure)
-        words = [failure.reason]
-        if outside:
-            names = ", ".join(outside)[:500]
-            words.append(f"It is not rolled back, since the old images would meet newer data of {names}.")
+        words = [failure.reason, outside]
         words.append(f"The script: {run_result.reason}" if failure.reason else run_result.reason)
         # A script that has failed itself keeps its outcome, which says more.
         worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result

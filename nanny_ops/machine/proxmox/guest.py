@@ -22,6 +22,7 @@ def snapshots(entries: Sequence[Entry]) -> list[Body]:
             "parent": str(entry.get("parent") or ""),
             "description": str(entry.get("description") or "")[:4096],
             "vmstate": bool(entry.get("vmstate")),
+            **({"incomplete": True} if entry.get("snapstate") else {}),
         }
         for entry in entries
         if entry.get("name") != "current"

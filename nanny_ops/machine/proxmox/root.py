@@ -3,6 +3,7 @@
 from typing import Protocol
 
 from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.proxmox.bind_mounts import snapshot_task
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.proxmox.pvesh import TIMEOUT, Pvesh
 from nanny_ops.machine.proxmox.task import Api
@@ -10,10 +11,13 @@ from nanny_ops.protocol.logic.package_list import plain
 
 
 class RootApi(Api, Protocol):
-    """The API as root, and the one command that it lacks."""
+    """The API as root, and the commands that it lacks."""
 
     def unlock(self, guest: Guest) -> None:
         """Remove the lock of a guest of this node. Raises MachineError."""
+
+    def bind_snapshot(self, verb: snapshot_task.Verb, guest: Guest, name: str, description: str = "") -> str:
+        """Start a task for a snapshot that leaves out bind mounts, and return its UPID. Raises SnapshotImpossible."""
 
 
 class Root(Pvesh):
@@ -25,6 +29,10 @@ class Root(Pvesh):
         result = self.run(argv, timeout=TIMEOUT, env=self.environ, cwd="/")
         if result.exit_code != 0:
             raise ProxmoxError(f"'{' '.join(argv)}' failed: {plain(result.stderr.decode('utf-8', 'replace')[:300])}")
+
+    def bind_snapshot(self, verb: snapshot_task.Verb, guest: Guest, name: str, description: str = "") -> str:
+        """Start a task for a snapshot that leaves out bind mounts, and return its UPID. Raises SnapshotImpossible."""
+        return snapshot_task.start(self.run, self.environ, verb, guest.vmid, name, description)
 
 
 ROOT = Root()

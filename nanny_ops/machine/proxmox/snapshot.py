@@ -1,15 +1,21 @@
-"""Create, list, remove and roll back to snapshots with the nanny-ops prefix; others are never changed."""
+"""Create, list, remove and roll back to snapshots with the nanny-ops prefix; others are never changed.
+
+The name of a snapshot says whether it leaves out bind mounts. Its tasks are then root's, and not those of the API.
+"""
 
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from nanny_ops.errors import (
     GuestLeftLocked,
     MachineError,
     ProxmoxError,
+    ProxmoxForbidden,
+    RollbackUnsafe,
     SnapshotHeld,
     SnapshotImpossible,
     SnapshotInTheWay,
@@ -17,11 +23,12 @@ from nanny_ops.errors import (
     ValidationFailed,
 )
 from nanny_ops.machine.proxmox import zfs
+from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.power import Guest, await_idle, current, running_task
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace, TaskEnd, Upid, follow, has_ended
 from nanny_ops.protocol.pve.protection import StorageSetup
-from nanny_ops.protocol.snapshot import PREFIX
+from nanny_ops.protocol.snapshot import PREFIX, removal_command, rollback_command, skips_mounts
 from nanny_ops.protocol.text.plural import first_of
 
 #: Time limits in seconds of the task, and of the wait for the guest's locks afterwards. Proxmox VE itself allows an
@@ -83,7 +90,14 @@ def list_snapshots(api: Api, guest: Guest) -> list[Snapshot]:
 
 
 def create(
-    api: Api, guest: Guest, purpose: str, description: str = "", *, seconds: float = SECONDS, pace: Pace = PACE
+    api: Api,
+    guest: Guest,
+    purpose: str,
+    description: str = "",
+    *,
+    seconds: float = SECONDS,
+    pace: Pace = PACE,
+    root: RootApi = ROOT,
 ) -> Snapshot:
     """Create a snapshot without the guest's memory, wait until the guest is not locked any more, and return it.
 
@@ -91,24 +105,54 @@ def create(
     TaskUnfinished and what the client raises.
     """
     name = name_for(purpose)
-    if not possible(api, guest):
+    if skips_mounts(name):
+        _check_privilege(api, guest)
+        order = partial(root.bind_snapshot, "create", guest, name, f"{description}\n{_warning(guest, name)}")
+    elif possible(api, guest):
+        order = partial(api.post, f"{guest.path}/snapshot", snapname=name, description=description[:MAX_DESCRIPTION])
+    else:
         raise SnapshotImpossible(f"A storage of {guest} does not support snapshots.")
-    parameters = {"snapname": name, "description": description[:MAX_DESCRIPTION]}
-    end = _run_task(api, guest, lambda: api.post(f"{guest.path}/snapshot", **parameters), seconds, pace)
+    end = _run_task(api, task_reader(api, root, name), guest, order, seconds, pace)
     created = next((snapshot for snapshot in list_snapshots(api, guest) if snapshot.name == name), None)
     if created is None:
         raise TaskFailed(f"The task succeeded, but {guest} has no snapshot {name}.", upid=end.upid)
     return replace(created, upid=end.upid.text)
 
 
-def begin_rollback(api: Api, guest: Guest, name: str) -> Upid:
+def task_reader(api: Api, root: Api, name: str) -> Api:
+    """Return the client that can follow the tasks of a snapshot; a token may not see those of root."""
+    return root if skips_mounts(name) else api
+
+
+def _warning(guest: Guest, name: str) -> str:
+    return (
+        f"It leaves out the bind mounts. Remove it only with '{removal_command('pct', guest.vmid, name)}'; "
+        f"any other removal fails, and needs 'pct unlock {guest.vmid}'. "
+        f"Roll back with '{rollback_command('pct', guest.vmid, name)}'."
+    )
+
+
+def _check_privilege(api: Api, guest: Guest) -> None:
+    """Raise ProxmoxForbidden unless the token could do what root is about to do for it."""
+    path = f"/vms/{guest.vmid}"
+    if Permissions(api.get("access/permissions", path=path) or {}).missing(path, "VM.Snapshot"):
+        raise ProxmoxForbidden(f"The API token for jobs lacks VM.Snapshot on {path}.")
+
+
+def begin_rollback(api: Api, guest: Guest, name: str, root: RootApi = ROOT) -> Upid:
     """Start the task that stops a guest and rolls it back to one of our snapshots; later changes are lost.
 
     It leaves the guest stopped, since a start by the task itself could not be monitored. Raises ValidationFailed and
     what the client raises.
     """
     _own(name)
-    return Upid.parse(api.post(f"{guest.path}/snapshot/{name}/rollback"))
+    if not skips_mounts(name):
+        return Upid.parse(api.post(f"{guest.path}/snapshot/{name}/rollback"))
+    _check_privilege(api, guest)
+    try:
+        return Upid.parse(root.bind_snapshot("rollback", guest, name))
+    except SnapshotImpossible as error:  # no waiting mends that
+        raise RollbackUnsafe(error.message) from error
 
 
 def check_newest(api: Api, guest: Guest, name: str) -> None:
@@ -130,7 +174,7 @@ def check_newest(api: Api, guest: Guest, name: str) -> None:
             f"Storage {', '.join(storages)} can only be rolled back to the newest snapshot, but {', '.join(newer)} "
             f"came after {name}."
         )
-        commands += [f"'{guest.program} delsnapshot {guest.vmid} {other}'" for other in reversed(newer)]
+        commands += [f"'{removal_command(guest.program, guest.vmid, other)}'" for other in reversed(newer)]
     unlisted = _unlisted_newer(api, guest, name, {snapshot.name for snapshot in listed})
     foreign = list(dict.fromkeys(other for names in unlisted.values() for other in names))
     if foreign:
@@ -151,7 +195,7 @@ def _remedy(guest: Guest, name: str, commands: Sequence[str]) -> str:
         shown.pop()
     if len(shown) < len(commands):
         return f"Remove these ({', '.join(shown)}); 'nanny-ops snapshot rollback {name}' then names the next."
-    return f"Remove each ({', '.join(shown)}), then '{guest.program} rollback {guest.vmid} {name}'."
+    return f"Remove each ({', '.join(shown)}), then '{rollback_command(guest.program, guest.vmid, name)}'."
 
 
 def _unlisted_newer(api: Api, guest: Guest, name: str, listed: Collection[str]) -> dict[str, list[str]]:
@@ -241,9 +285,9 @@ def delete(
     """
     _own(name)
     _check_not_held(api, guest, name)
-    options = {"force": 1} if force else {}
+    order = partial(_begin_removal, api, root, guest, name, force=force)
     try:
-        end = _run_task(api, guest, lambda: api.delete(f"{guest.path}/snapshot/{name}", **options), seconds, pace)
+        end = _run_task(api, task_reader(api, root, name), guest, order, seconds, pace)
     except ProxmoxError as error:
         text = str(error.details.get("exit_status", error.details.get("reason", "")))
         if _MISSING.search(text):
@@ -255,6 +299,18 @@ def delete(
             raise GuestLeftLocked(message, **error.details) from error
         raise
     return end.upid.text
+
+
+def _begin_removal(api: Api, root: RootApi, guest: Guest, name: str, *, force: bool) -> Any:
+    """Start the task that removes a snapshot, and return its UPID."""
+    if skips_mounts(name):
+        _check_privilege(api, guest)
+        is_incomplete = any(found.name == name and found.state for found in list_snapshots(api, guest))
+        try:
+            return root.bind_snapshot("force-delete" if force or is_incomplete else "delete", guest, name)
+        except SnapshotImpossible:  # the API gets past the bind mounts too, but only by ignoring all errors
+            force = True
+    return api.delete(f"{guest.path}/snapshot/{name}", **({"force": 1} if force else {}))
 
 
 def clear_own_lock(api: Api, guest: Guest, root: RootApi = ROOT, *, just_failed: str = "") -> bool:
@@ -327,9 +383,9 @@ def _own(name: str) -> None:
         )
 
 
-def _run_task(api: Api, guest: Guest, order: Callable[[], Any], seconds: float, pace: Pace) -> TaskEnd:
-    """Start a task when the guest is idle, follow it, and wait until the guest is idle again."""
+def _run_task(api: Api, reader: Api, guest: Guest, order: Callable[[], Any], seconds: float, pace: Pace) -> TaskEnd:
+    """Start a task when the guest is idle, follow it through ``reader``, and wait until the guest is idle again."""
     await_idle(api, guest, IDLE, pace=pace)
-    end = follow(api, Upid.parse(order()), seconds, pace=pace)
+    end = follow(reader, Upid.parse(order()), seconds, pace=pace)
     await_idle(api, guest, IDLE, pace=pace)
     return end

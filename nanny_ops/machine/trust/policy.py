@@ -86,6 +86,8 @@ class Policy:
     updaters: bool = False
     #: Whether a patch may be tried on a clone of its container first.
     rehearsals: bool = False
+    #: Whether a container with bind mounts gets a snapshot of its volumes, by inner functions of Proxmox VE.
+    bind_snapshots: bool = False
     #: A remark on the file; not one of its keys.
     warning: str = field(default="", compare=False)
 
@@ -242,6 +244,7 @@ def report(policy: Policy, path: str) -> PolicyReport:
         images=policy.images,
         updaters=policy.updaters,
         rehearsals=policy.rehearsals,
+        bind_snapshots=policy.bind_snapshots,
         warning=policy.warning,
     )
 
@@ -349,4 +352,5 @@ _READERS: dict[str, Callable[[str, str, Any], Any]] = {
     "images": _boolean,
     "updaters": _boolean,
     "rehearsals": _boolean,
+    "bind_snapshots": _boolean,
 }

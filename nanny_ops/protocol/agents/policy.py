@@ -22,11 +22,14 @@ JOB_PRIVILEGES = (
     "VM.Snapshot",
 )
 #: What ``nanny-agent allow`` and ``withdraw`` switch.
-PolicyFeature = Literal["images", "updaters", "rehearsals", "release-upgrades", "own-scripts", "own-scripts-on-host"]
+PolicyFeature = Literal[
+    "images", "updaters", "rehearsals", "bind-snapshots", "release-upgrades", "own-scripts", "own-scripts-on-host"
+]
 POLICY_FEATURES: dict[PolicyFeature, str] = {
     "images": "update the images of Docker Compose projects",
     "updaters": "run the updaters of applications in guests",
     "rehearsals": "try a patch on a clone of its container first",
+    "bind-snapshots": "snapshot containers with bind mounts, by inner functions of Proxmox VE",
     "release-upgrades": "upgrade a guest to its next release",
     "own-scripts": "run operators' scripts and hooks in guests",
     "own-scripts-on-host": "run them on the host, as root",
@@ -53,6 +56,7 @@ def how_to_allow_feature(feature: PolicyFeature) -> str:
     return f"To allow that, run 'nanny-agent allow {feature}' on the node."
 
 
+ALLOW_BIND_SNAPSHOTS = "For a snapshot in spite of bind mounts, run 'nanny-agent allow bind-snapshots' on the node."
 NO_IMAGES = f"The local policy does not allow image updates. {how_to_allow_feature('images')}"
 
 
@@ -150,6 +154,8 @@ class PolicyReport:
     updaters: bool = False
     #: Whether a patch may be tried on a clone of its container first.
     rehearsals: bool = False
+    #: Whether containers with bind mounts get snapshots; null if the agent cannot make those.
+    bind_snapshots: bool | None = None
     #: Why the file may not say what its owner means.
     warning: Annotated[str, MaxLen(1024)] = ""
     #: Null if the agent does not report it.

@@ -21,6 +21,8 @@ class Snapshot:
     parent: Word = ""
     description: Text = ""
     vmstate: bool = False
+    #: Whether its creation or removal has not ended, or has failed.
+    incomplete: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

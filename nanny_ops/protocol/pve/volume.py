@@ -8,6 +8,10 @@ from typing import Any
 MIN_FREE_BYTES = 1024**3
 #: Types of storages on which only qcow2 volumes have snapshots.
 NO_SNAPSHOTS = frozenset({"dir", "nfs", "cifs", "glusterfs", "lvm", "iscsi", "iscsidirect"})
+#: How a configuration says yes.
+TRUE = frozenset({"1", "on", "yes", "true"})
+#: Folders with the packages or their database. A snapshot without one of them would bring back half a system.
+_SYSTEM = re.compile(r"/?(?:etc|usr|usr/s?bin|usr/lib|usr/share|var|var/lib|var/lib/dpkg|var/lib/rpm)/?")
 _SIZE = re.compile(r"(?:^|,)size=([0-9]+(?:\.[0-9]+)?)([KMGT]?)(?:,|$)")
 _MOUNT, _DISK = re.compile(r"mp\d+"), re.compile(r"(?:scsi|virtio|sata|ide)\d+")
 
@@ -18,8 +22,30 @@ def disk_size(volume: str) -> int:
     return int(float(size[1]) * 1024 ** " KMGT".index(size[2] or " ")) if size else 0
 
 
+def options_of(volume: str) -> dict[str, str]:
+    """Return the options in the line of a disk or mount point."""
+    return dict(part.partition("=")[::2] for part in volume.split(","))
+
+
+def bind_keys(config: Mapping[str, Any]) -> list[str]:
+    """Return the keys of a container's mount points that are folders or devices of the node."""
+    return sorted(key for key, value in config.items() if _MOUNT.fullmatch(key) and str(value).startswith("/"))
+
+
+def can_skip_mounts(config: Mapping[str, Any]) -> bool:
+    """Return whether a container has bind mounts, and a snapshot without them would hold its whole system."""
+    paths = [options_of(config[key]).get("mp", "") for key in bind_keys(config)]
+    return bool(paths) and not str(config.get("rootfs")).startswith("/") and not any(map(_SYSTEM.fullmatch, paths))
+
+
 def backup_gap(config: Mapping[str, Any]) -> str:
-    """Return a sentence that names the mounts and disks that vzdump leaves out; empty if there are none.
+    """Return a sentence that names the mounts and disks that vzdump leaves out; empty if there are none."""
+    names = backup_gaps(config)
+    return f"The data of {', '.join(names)} is not in the backup." if names else ""
+
+
+def backup_gaps(config: Mapping[str, Any]) -> list[str]:
+    """Return the mounts and disks that vzdump leaves out.
 
     It never saves bind mounts and devices of a container, and its other mount points only with ``backup=1``. It saves
     the disks of a virtual machine unless they have ``backup=0``.
@@ -27,9 +53,9 @@ def backup_gap(config: Mapping[str, Any]) -> str:
     names = []
     for key in sorted(key for key in config if config[key] and (_MOUNT.fullmatch(key) or _DISK.fullmatch(key))):
         text = str(config[key])
-        options = dict(part.partition("=")[::2] for part in text.split(","))
-        if _MOUNT.fullmatch(key) and (text.startswith("/") or options.get("backup") not in {"1", "on", "yes", "true"}):
+        options = options_of(text)
+        if _MOUNT.fullmatch(key) and (text.startswith("/") or options.get("backup") not in TRUE):
             names.append(f"{key} ({options['mp']})" if options.get("mp") else key)
         elif options.get("backup") in {"0", "off", "no", "false"} and options.get("media") != "cdrom":
             names.append(key)
-    return f"The data of {', '.join(names)} is not in the backup." if names else ""
+    return names

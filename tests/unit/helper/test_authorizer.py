@@ -376,6 +376,12 @@ def test_updaters_run_only_with_their_own_permission_in_a_patch_of_a_guest(tmp_p
     assert "only in a patch" in refused(allowing, replace(JOB, vmid=101, updaters=job.updaters))[1]
 
 
+def test_only_the_policy_lets_a_snapshot_leave_out_bind_mounts(tmp_path: Path) -> None:
+    job = replace(APPLY, vmid=101, plan=Plan(protect="prefer-snapshot", bind_snapshots=True))
+    assert make(tmp_path, "# all patches").authorize(job).plan == Plan(protect="prefer-snapshot")
+    assert make(tmp_path, "bind_snapshots = true").authorize(job) == job
+
+
 def test_a_rehearsal_needs_its_own_key_in_the_policy(tmp_path: Path) -> None:
     job = replace(APPLY, vmid=101, plan=Plan(rehearse=True))
     assert "does not allow rehearsals" in refused(make(tmp_path, "# all patches"), job)[1]

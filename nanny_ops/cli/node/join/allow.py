@@ -31,7 +31,9 @@ OF_UPDATERS = (
     f"that guest.\nA patch that asks for updaters runs it, and the executables in the guest's {updater.FOLDER}."
 )
 #: The features that need the mode apply.
-OF_CHANGES: frozenset[PolicyFeature] = frozenset({"images", "updaters", "rehearsals", "release-upgrades"})
+OF_CHANGES: frozenset[PolicyFeature] = frozenset(
+    {"images", "updaters", "rehearsals", "bind-snapshots", "release-upgrades"}
+)
 
 
 def change(settings: Settings, options: argparse.Namespace) -> int:

@@ -26,7 +26,9 @@ DEFAULT: Allowance = "guests"
 #: The line of the strict form.
 STRICT = "own_scripts = []"
 #: What ``nanny-agent allow`` and ``withdraw`` add to a policy, which does not make it an edited one.
-_OF_FEATURES = re.compile(r'(?m)^(images|updaters|rehearsals|own_scripts|folders) = [^#\n]*\n|, "release-upgrade"')
+_OF_FEATURES = re.compile(
+    r'(?m)^(images|updaters|rehearsals|bind_snapshots|own_scripts|folders) = [^#\n]*\n|, "release-upgrade"'
+)
 
 
 def policy_text(allowance: Allowance) -> str:

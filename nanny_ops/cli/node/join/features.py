@@ -16,6 +16,7 @@ def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
         "images": rules.images,
         "updaters": rules.updaters,
         "rehearsals": rules.rehearsals,
+        "bind-snapshots": rules.bind_snapshots,
         "release-upgrades": OPERATION in rules.operations,
         "own-scripts": rules.own_scripts is None or GUESTS in rules.own_scripts,
         "own-scripts-on-host": rules.allows_own_scripts(HOST),
@@ -26,9 +27,9 @@ def changed(text: str, features: Collection[str], *, allow: bool) -> str:
     """Return the text of a policy that allows some features and folders, or does not. Raises SettingsError."""
     rules = policy_file.parse(text)
     missing = [name for name, is_allowed in allowed_by(rules).items() if name in features and is_allowed != allow]
-    for key in ("images", "updaters", "rehearsals"):
+    for key in ("images", "updaters", "rehearsals", "bind-snapshots"):
         if key in missing:
-            text = toml_edit.with_value(text, key, allow)
+            text = toml_edit.with_value(text, key.replace("-", "_"), allow)
     if "release-upgrades" in missing:
         text = _with_list(text, "operations", rules.operations, rules.operations ^ {OPERATION})
     if (places := _places(rules, features, allow=allow)) is not None:

@@ -32,4 +32,4 @@ def _removals(folder: Path) -> Iterator[str]:
         for file in sorted((folder / kind).glob("*.conf")):
             for name, description in SECTION.findall(file.read_text(errors="replace")):
                 if snapshot.maker_of(description):
-                    yield shlex.join([program, "delsnapshot", file.stem, name])
+                    yield snapshot.removal_command(program, shlex.quote(file.stem), name)

@@ -13,6 +13,7 @@ from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, snapsho
 from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.snapshot import BIND
 
 #: States in which a snapshot or backup may still exist.
 EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
@@ -92,6 +93,14 @@ def put(tx: Tx, row: Snapshot, *, known: bool) -> None:
 def keep_of_order(tx: Tx, order_id: str) -> None:
     """Take the expiry from the snapshot of a patch."""
     tx.connection.execute(update(snapshots).where(snapshots.c.operation_id == order_id).values(expires_at=None))
+
+
+def bind_snapshots_of(tx: Tx, parent_id: str) -> list[Snapshot]:
+    """Return the snapshots that leave out bind mounts, and that the patches of a rollout have left."""
+    patches = select(operations.c.id).where(operations.c.parent_id == parent_id)
+    chosen = snapshots.c.state.in_(MANAGED_STATES) & snapshots.c.name.endswith(BIND)
+    rows = tx.connection.execute(select(snapshots).where(chosen, snapshots.c.operation_id.in_(patches)))
+    return [Snapshot(**row._mapping) for row in rows]
 
 
 def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:

@@ -9,8 +9,10 @@ from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.endpoint import power
 from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.schema.parameter import Value
 from nanny_ops.lab.pve.shape.storage import usage
 from nanny_ops.lab.pve.state import identity, snapshot
+from nanny_ops.lab.pve.state.access import ROOT, Caller
 from nanny_ops.lab.pve.state.guest import WORD, Guest
 from nanny_ops.lab.pve.state.task import Worker
 
@@ -54,11 +56,11 @@ def create(api: Api, call: Call) -> Any:
     return power.begin(api, call, "snapshot", partial(_create, api, call))
 
 
-def _create(api: Api, call: Call, worker: Worker) -> None:
+def _create(api: Api, call: Call, worker: Worker, *, volumes_only: bool = False) -> None:
     guest, reading = find_guest(api, call)
     name = call.text("snapname")
     with api.lock:
-        snapshot.check_new(guest, name, api.cluster.storages)
+        snapshot.check_new(guest, name, api.cluster.storages, volumes_only=volumes_only)
         _lock(api, guest, "snapshot", worker)
     try:
         if guest.kind == "qemu" and reading.running and not guest.behaviour.saves_state:
@@ -100,18 +102,22 @@ def delete(api: Api, call: Call) -> Any:
     return power.begin(api, call, "delsnapshot", partial(_delete, api, call))
 
 
-def _delete(api: Api, call: Call, worker: Worker) -> None:
+def _delete(api: Api, call: Call, worker: Worker, *, volumes_only: bool = False) -> None:
     guest = find_guest(api, call)[0]
     name = call.text("snapname")
     _await_turn(api, guest, worker, "Failed to obtain guest migration lock - replication running?")
     with api.lock:
         snapshot.existing(guest, name)
-        if not call.flag("force"):
-            snapshot.check_lock(guest)
+        snapshot.check_lock(guest)
         _lock(api, guest, "snapshot-delete", worker)
         guest.snapshots[name]["snapstate"] = "delete"
     if not call.flag("force"):
         snapshot.check_not_held(guest, name, api.cluster.storages)  # a failure leaves the lock and the snapshot's state
+    for error in [] if volumes_only else snapshot.bind_errors(guest, name, "delete"):
+        if not call.flag("force"):
+            api.cluster.save(guest, worker.task.pid)
+            raise Refusal(500, error)
+        worker.log(error)
     try:
         worker.spend(1)
         api.cluster.power.drop(guest, name)
@@ -126,7 +132,7 @@ def rollback(api: Api, call: Call) -> Any:
     return power.begin(api, call, "rollback", partial(_rollback, api, call))
 
 
-def _rollback(api: Api, call: Call, worker: Worker) -> None:
+def _rollback(api: Api, call: Call, worker: Worker, *, volumes_only: bool = False) -> None:
     guest = find_guest(api, call)[0]
     name = call.text("snapname")
     held = f"can't lock file '/var/lock/pve-manager/pve-migrate-{guest.vmid}' - got timeout"
@@ -135,6 +141,8 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
         raise Refusal(500, f"can't rollback a {WORD[guest.kind]} that is a template")
     with api.lock:
         snapshot.check_newest(guest, name, api.cluster.storages)
+        if not volumes_only and (errors := snapshot.bind_errors(guest, name, "rollback")):
+            raise Refusal(500, errors[0])
         snapshot.check_complete(guest, name)
         snapshot.check_lock(guest)
         _lock(api, guest, "rollback", worker)
@@ -149,6 +157,18 @@ def _rollback(api: Api, call: Call, worker: Worker) -> None:
     _unlock(api, guest, worker)
     if call.flag("start"):
         _start_again(api, call, guest)
+
+
+def without_binds(api: Api, node: str, verb: str, vmid: str, name: str, description: str = "") -> str:
+    """Start root's task as the agent's ``snapshot_task.pl`` does, which hides bind mounts; return its UPID."""
+    tasks = {"create": ("snapshot", _create), "rollback": ("rollback", _rollback), "delete": ("delsnapshot", _delete)}
+    kind, work = tasks[verb.removeprefix("force-")]
+    given: dict[str, Value] = {"node": node, "vmid": vmid, "snapname": name, "description": description}
+    given["force"] = "1" if verb == "force-delete" else "0"
+    match = api.table.find("POST", f"/nodes/{node}/lxc/{vmid}/snapshot")
+    assert match is not None
+    call = Call(match.described, Caller(api.access, ROOT, api.cluster.pool_of()), given, node, api.clock())
+    return power.begin(api, call, kind, partial(work, api, call, volumes_only=True))
 
 
 def _start_again(api: Api, call: Call, guest: Guest) -> None:

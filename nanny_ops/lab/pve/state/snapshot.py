@@ -55,15 +55,22 @@ def check_name(guest_kind: str, name: str) -> None:
         raise Refusal(500, f"unable to use snapshot name '{name}' (reserved name)")
 
 
-def check_new(guest: Guest, name: str, storages: Mapping[str, Storage]) -> None:
+def check_new(guest: Guest, name: str, storages: Mapping[str, Storage], *, volumes_only: bool = False) -> None:
     """Raise Refusal unless a snapshot of this name can be taken now."""
     if guest.template:
         raise Refusal(500, "you can't take a snapshot if it's a template")
     check_lock(guest)
     if name in guest.snapshots:
         raise Refusal(500, f"snapshot name '{name}' already used")
-    if not feature(guest, "snapshot", storages):
+    volumes = [volume for volume in guest.volumes if not (volumes_only and volume.volid.startswith("/"))]
+    if not all(_able(guest, volume, storages) for volume in volumes):
         raise Refusal(500, "snapshot feature is not available")
+
+
+def bind_errors(guest: Guest, name: str, verb: str) -> list[str]:
+    """Return the error with which Proxmox VE meets each bind mount of a snapshot, in ``delete`` or ``rollback``."""
+    paths = [volume.volid for volume in volumes_of(existing(guest, name)) if volume.volid.startswith("/")]
+    return [f"snapshot {verb} file/device '{path}' is not possible" for path in paths]
 
 
 def check_lock(guest: Guest, *but: str) -> None:

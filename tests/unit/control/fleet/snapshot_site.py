@@ -74,11 +74,11 @@ class Site:
         assert found is not None
         return found
 
-    def lists(self, vmid: int, *names: str, maker: str = "", agent: str = "a1") -> None:
+    def lists(self, vmid: int, *names: str, maker: str = "", agent: str = "a1", **more: Any) -> None:
         """Have an agent tell which snapshots a guest has now."""
         at = self.now
         text = description(maker) + "\n" if maker else ""
-        listed = {name: Listed(name=name, at=int(at.timestamp()), description=text) for name in names}
+        listed = {name: Listed(name=name, at=int(at.timestamp()), description=text, **more) for name in names}
         body = {"snapshots": [vars(one) for one in listed.values()]}
         self.write(lambda tx: inventory_store.mark_guests(tx, [f"guest-{vmid}"], body=body, reported_by=agent))
         line = Fact(agent, "guest.snapshots", "", TEAM, "c1", "ok", "api", "", "", at, at)

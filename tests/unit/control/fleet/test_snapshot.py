@@ -201,3 +201,14 @@ def test_patch_says_whether_its_target_was_rebooted_since(site: Site) -> None:
     assert not is_rebooted_after("of-another", created_at=later, target="lxc:101")
     assert not is_rebooted_after("failed", created_at=later, outcome="not_rebooted")
     assert is_rebooted_after("later", created_at=later)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+@pytest.mark.parametrize(("incomplete", "hours", "is_due"), [(True, 1, True), (False, 11, False), (False, 12, True)])
+def test_a_bind_snapshot_expires_early_and_at_once_after_a_failed_removal(
+    site: Site, incomplete: bool, hours: int, is_due: bool
+) -> None:
+    site.patch(told=site.report(name="nanny-1-bind"))
+    site.wait(hours=hours)
+    site.lists(100, "nanny-1-bind", incomplete=incomplete)
+    assert bool(site.database.read_now(lambda tx: snapshot_store.expired(tx, site.now, 1))) is is_due

@@ -177,6 +177,24 @@ def test_forecast_protection_depends_on_the_guest_storages(
     assert says in text if says else not text
 
 
+@pytest.mark.parametrize(
+    ("allowed", "body", "protection", "names_command"),
+    [
+        (True, BOUND, "snapshot", False),
+        (False, BOUND, "backup", True),
+        (None, BOUND, "backup", False),
+        (False, BOUND | {"rootfs": "nas:100/disk.raw"}, "backup", False),
+    ],
+)
+def test_the_plan_names_the_command_for_bind_snapshots_where_that_helps(
+    node: ScheduledFleet, allowed: bool | None, body: dict[str, str], protection: str, names_command: bool
+) -> None:
+    tell(node, bind_snapshots=allowed)
+    node.report("web1", body=body)
+    target = planned(node, policy=INSTEAD)
+    assert (target.protection, "'nanny-agent allow bind-snapshots'" in target.warning) == (protection, names_command)
+
+
 def test_an_older_agent_makes_no_backup_instead(node: ScheduledFleet) -> None:
     node.report("web1", body=BOUND)
     older = update(core_tables.agents).values(features=[name for name in ANNOUNCED if name != BACKUP_FALLBACK])

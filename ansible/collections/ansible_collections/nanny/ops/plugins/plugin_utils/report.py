@@ -32,6 +32,7 @@ AGENT_FIELDS = {
     "probes": [],
     "hooks": [],
     "protection": None,
+    "outside_state": None,
     "rolled_back": None,
     "discarded_seconds": None,
     "intake": None,

@@ -1,0 +1,1 @@
+"""The bind mounts of containers, and the snapshots that leave them out."""
