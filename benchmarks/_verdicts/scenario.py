@@ -20,7 +20,7 @@ SERVER_SETS = ("real", "real-unseen", "sweep")
 UPGRADE_SETS = ("upgrades", "upgrades-unseen")
 #: The sets whose guests run one real application in /opt.
 SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
-SETS = ("known", "held-out", "unseen", "applications", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS)
+SETS = ("known", "held-out", "unseen", "untidy", "applications", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS)
 #: The Debians of the sweep.
 SUITES = {12: "bookworm", 13: "trixie"}
 FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
@@ -64,7 +64,7 @@ class Scenario:
     #: Of an upgrade: the guest's packages, and those that its admin installs on Debian 13.
     packages: tuple[str, ...] = ()
     later: tuple[str, ...] = ()
-    #: In the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
+    #: In "untidy" and the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
     guest: str = ""
 
     def image(self, cache: Path) -> Path:
@@ -95,7 +95,8 @@ class Scenario:
             files.append(FOLDER / "upgrades.sh")
         variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
         if self.guest:
-            files += [FOLDER / "self-hosted.sh", self.file.parent / f"guests/{self.guest}.sh"]
+            shared = FOLDER / f"{self.set.removesuffix('-unseen')}.sh"
+            files += [shared, self.file.parent / f"guests/{self.guest}.sh"]
             variables += f"application={self.guest}\n"
         if self.projects:
             files += [FOLDER / "projects.sh", *(FOLDER / f"projects/{name}.sh" for name in self.projects)]

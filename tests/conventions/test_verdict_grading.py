@@ -28,8 +28,8 @@ def test_the_name_self_hosted_selects_no_unseen_guest() -> None:
     assert {one.set for one in load_all() if "self-hosted" in one.names} == {"self-hosted"}
 
 
-@pytest.mark.parametrize("name", SELF_HOSTED_SETS)
-def test_each_self_hosted_guest_has_a_healthy_and_a_harmful_update(name: str) -> None:
+@pytest.mark.parametrize("name", ["untidy", *SELF_HOSTED_SETS])
+def test_each_shared_guest_has_a_healthy_and_a_harmful_update(name: str) -> None:
     guests = sorted(file.stem for file in (ROOT / "benchmarks/_verdicts" / name / "guests").glob("*.sh"))
     updates = sorted((one.guest, one.harmful) for one in load_all() if one.set == name)
     assert guests

@@ -1,0 +1,2 @@
+# OpenSSL is updated with the same settings.
+labels healthy guest=gateway large

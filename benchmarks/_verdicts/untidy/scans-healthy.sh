@@ -1,0 +1,2 @@
+# The policy forbids a format that nobody scans.
+labels healthy guest=scans
