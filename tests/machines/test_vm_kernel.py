@@ -34,13 +34,13 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.machine
 VMID = 201
-#: Seconds for a rollout, and for which a boot that cannot succeed is waited for; half of that is for the shutdown.
-ROLLOUT, DEAD_BOOT = 1500, 120
+#: Seconds for a rollout, and for which a boot that cannot succeed is waited for; the shutdown gets 60 fewer.
+ROLLOUT, DEAD_BOOT = 1500, 150
 
 
 @dataclass(frozen=True)
 class Rig:
-    """The installation, the machine, and a way into it that passes the agent by."""
+    """The installation, the machine, and the test's own way into it."""
 
     site: Site
     power: BootablePower
