@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, cast, get_args
 
+from benchmarks._verdicts.openrc_image import openrc_image
 from benchmarks._verdicts.self_hosted_image import self_hosted_image
 from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
 from benchmarks._verdicts.upgrade_image import upgrade_image
@@ -20,7 +21,17 @@ SERVER_SETS = ("real", "real-unseen", "sweep")
 UPGRADE_SETS = ("upgrades", "upgrades-unseen")
 #: The sets whose guests run one real application in /opt.
 SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
-SETS = ("known", "held-out", "unseen", "untidy", "applications", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS)
+SETS = (
+    "known",
+    "held-out",
+    "unseen",
+    "untidy",
+    "applications",
+    "openrc",
+    *SERVER_SETS,
+    *SELF_HOSTED_SETS,
+    *UPGRADE_SETS,
+)
 #: The Debians of the sweep.
 SUITES = {12: "bookworm", 13: "trixie"}
 FLAGS = ("reboots", "next_boot", "ordinary", "large", "wordpress", "kills_agent", "second_ring")
@@ -77,6 +88,8 @@ class Scenario:
             return upgrade_image(cache, self.name, self.packages, self.later)
         if self.set in SELF_HOSTED_SETS:
             return self_hosted_image(cache)
+        if self.set == "openrc":
+            return openrc_image(cache)
         if self.wordpress:
             return wordpress_image(cache)
         if self.set in SERVER_SETS:
@@ -89,6 +102,8 @@ class Scenario:
         files = [FOLDER / "guest.sh"]
         if self.has_docker:
             files.append(FOLDER / "docker.sh")
+        if self.set == "openrc":
+            files.append(FOLDER / "openrc.sh")
         if self.set in (*SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
             files.append(FOLDER / "servers.sh")
         if self.set in UPGRADE_SETS:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import httpx
 
+from benchmarks._verdicts import openrc_image
 from nanny_ops.cli.node.join import allowance
 from nanny_ops.cli.node.join.features import changed
 from nanny_ops.errors import MachineError
@@ -63,6 +64,8 @@ class Site:
         container = self.lab.power.container(vmid)
         container.create(image, self.lab.cluster.guests[vmid].name, systemd=True, address=f"{ADDRESS}/24")
         (container.rootfs / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
+        if (image / "usr/sbin/openrc").exists():
+            container.configure(openrc_image.HALT)
         if registry:
             equip(container, self.home / "registries" / registry)
             docker.write(container.rootfs, cache_dir(dict(os.environ)))
