@@ -330,7 +330,7 @@ class PatchReport:
     unreadable: Sentence | None = None
     #: The addresses beside loopback on which the target listened on port 53 before the job; null if it has not looked.
     dns_addresses: Annotated[list[Word], MaxLen(MAX_DNS_ADDRESSES)] | None = None
-    #: Its connections with other machines before the job; null if it has not looked.
+    #: Its connections with other machines during the job; null if it has not looked.
     connections: Annotated[list[Connection], MaxLen(MAX_CONNECTIONS)] | None = None
     #: Of a dry run with ``client``: its result.
     as_client: ClientResult | None = None

@@ -6,7 +6,9 @@ from typing import Any
 
 import msgspec
 
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.clients import store
@@ -28,6 +30,8 @@ def record(run: Run, target: Target, order: StoredOrder, checks: Sequence[Stored
         _add_losses(run, target, order, broken)
     else:
         results = [replace(one, result="unwell") if one in broken else one for one in results]
+    if {one.result for one in results} - {"healthy"} == {"restarted"}:
+        _clear_desertion(run, order)
     _amend(run, target.orders.patch, clients=_with_earlier(run, target, results))
 
 
@@ -61,6 +65,22 @@ def _add_losses(run: Run, target: Target, order: StoredOrder, broken: Sequence[C
     watch = replace(report.watch or Watch(), result="broken" if undoes else "degraded", reason=losses[0].text)
     end = StepEnd.BROKE_CLIENTS.value if undoes and target.step == "patch" else report.end
     _amend(run, order.id, service_changes=[*losses, *(report.service_changes or ())][:MAX_STEPS], watch=watch, end=end)
+
+
+def _clear_desertion(run: Run, order: StoredOrder) -> None:
+    """Take back that a server's clients have stayed away; its own check has ended before their restart."""
+    report = verification.report_of(run, order.id)
+    changes = report.service_changes or []
+    rest = [change for change in changes if change.how != "deserted"]
+    if rest == changes or (watch := report.watch) is None:
+        return
+    if watch.result == "degraded" and not any(change.lost or change.how == "unknown" for change in rest):
+        watch = replace(watch, result="healthy", reason="")
+    _amend(run, order.id, service_changes=rest, watch=watch)
+    if watch.result == "healthy":
+        result = {name: value for name, value in (order.result or {}).items() if name != "lost"}
+        verdict = patch_verdict.judge_order(order, patch_store.report_of(run.tx, order.id))
+        lifecycle.change(run.tx, order, result=result, verdict=verdict)
 
 
 def _with_earlier(run: Run, target: Target, results: list[ClientResult]) -> list[ClientResult]:

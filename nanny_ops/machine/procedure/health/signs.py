@@ -83,4 +83,4 @@ def _of_port(course: Course, now: Look, port: Item) -> Finding | None:
     predicate = f"had {counted(old.clients, 'client')} before the patch, and has had none since"
     if protocol or old.clients > VISITORS:
         return loss(port, "deserted", predicate, "weak", SILENT)
-    return note(port, "changed", predicate)
+    return note(port, "deserted", predicate)

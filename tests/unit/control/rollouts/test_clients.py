@@ -13,9 +13,9 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientCheck, ClientResult, Connection
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.patch_report import Protection, ServiceChange, Watch
 from tests.fakes.simulated_fleet import TEAM, Job, SimulatedFleet
-from tests.unit.control.rollouts.site import BROKEN, CANARY, WATCHED, codes, watch_all
+from tests.unit.control.rollouts.site import BROKEN, CANARY, HEALTHY, WATCHED, codes, watch_all
 from tests.unit.control.rollouts.test_name_server import plan
 
 POLICY = WATCHED | {"restart_services": True, "undo_losses": True}
@@ -55,6 +55,7 @@ def night(sim: SimulatedFleet, result: Callable[[], str] = lambda: "healthy", **
         finish(tx, replace(job, machine=machine))
 
     sim.machines["db"].protection = Protection(kind="snapshot", name="nanny-1", ours=True)
+    sim.machines["db"].probed_after_rollback = HEALTHY
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sim, "finish", answer)
         key = sim.start(**{"policy": POLICY} | fields)
@@ -152,6 +153,19 @@ def test_a_client_is_only_reported_without_proof_or_without_the_term(
     learn(sim, test="db")
     key = night(sim, lambda: result, policy=POLICY | {"undo_losses": undoes}, select={"names": ["db"]})
     assert (codes(sim, key, "db"), sim.begun("rollback")) == ([code], [])
+
+
+@pytest.mark.parametrize(("result", "expected"), [("restarted", []), ("healthy", ["service_lost"])])
+def test_a_deserted_broker_is_cleared_by_the_restart_of_its_client(
+    sim: SimulatedFleet, result: str, expected: list[str]
+) -> None:
+    learn(sim, 1883, test="db")
+    deserted = ServiceChange(kind="port", name="tcp/1883", how="deserted", lost=True, text="it has no clients")
+    sim.machines["db"].reported = {"watch": Watch(result="degraded"), "service_changes": [deserted]}
+    key = night(sim, lambda: result, select={"names": ["db"]})
+    assert codes(sim, key, "db") == expected
+    assert bool(sim.database.read_now(lambda tx: failure_history.of_team(tx, TEAM))) == bool(expected)
+    assert ("db" in sim.get(key).reason) == bool(expected)
 
 
 def test_the_recheck_does_not_blame_a_client_that_its_server_has_left_failing(sim: SimulatedFleet) -> None:
