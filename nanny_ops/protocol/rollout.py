@@ -38,6 +38,7 @@ FINAL_STATES = frozenset({"completed", "aborted", "expired"})
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
 MAX_RECHECK_MINUTES = 8 * 60
+MAX_ROLLBACKS = 20
 #: The usual patterns of the tags that make targets members of one service.
 SERVICE_TAGS = ("service-*",)
 
@@ -99,6 +100,9 @@ class RolloutTerms:
     after_failure: AfterFailure = "wait"
     #: Minutes after the last ring until the probe ``services`` looks at each changed target once more; 0 for never.
     recheck_minutes: Annotated[int, Ge(0), Le(MAX_RECHECK_MINUTES)] = 0
+    #: With ``continue`` and more than 1, the same run goes on after a rollback: it tries parts of the guest's updates
+    #: until only the guilty one is left, and rolls the guest back at most so often.
+    max_rollbacks: Annotated[int, Ge(1), Le(MAX_ROLLBACKS)] = 1
 
     @property
     def compares_services(self) -> bool:
@@ -109,6 +113,11 @@ class RolloutTerms:
     def continues(self) -> bool:
         """Return whether it installs updates, and works around earlier failures."""
         return self.after_failure == "continue" and self.policy.mode == "apply"
+
+    @property
+    def tries_on_guest(self) -> bool:
+        """Return whether the run of a failure searches for its cause on the guest, where clones cannot."""
+        return self.continues and self.max_rollbacks > 1
 
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
@@ -122,6 +131,8 @@ class RolloutTerms:
             parts.append("halt on verdict")
         if self.continues:
             parts.append("continue after a failure")
+        if self.tries_on_guest:
+            parts.append(f"at most {self.max_rollbacks} rollbacks of a guest")
         if self.recheck_minutes:
             parts.append(f"recheck after {self.recheck_minutes} min")
         return [*parts, f"minimum age {self.min_age_hours} h"] if self.min_age_hours else parts

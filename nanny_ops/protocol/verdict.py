@@ -8,6 +8,7 @@ from typing import Literal, NamedTuple, get_args
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.text.duration import in_words
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import spelled_out
@@ -253,6 +254,14 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     ),
     "rolled_back_first": Code("warning", "rolled back first", "Its first patch of this run was rolled back."),
     "clone_broke_first": Code("warning", "first stopped by a rehearsal", "Its first patch of this run broke a clone."),
+    "repaired_first": Code("warning", "with a refused package", "Its first patch of this run stopped at a package."),
+    "search_resumed": Code("warning", "searched further", "This run went on with the search after an earlier failure."),
+    "loss_stays": Code(
+        "warning",
+        "with a loss that no update caused",
+        "It has lost a function, and a rollback did not bring that back, so its updates are not the cause.",
+        "Find the cause, and repair it.",
+    ),
     "lock_left": Code(
         "warning",
         "left locked",
@@ -289,8 +298,8 @@ _UNFAMILIAR = _OF_OUTCOMES["unknown"]._replace(sentence="This release does not k
 _TOLD_BY_BREAKAGE = frozenset(
     {"rehearsal_failed", "rolled_back", "unhealthy", "service_lost", "check_worse", "would_not_start", "failed_later"}
 )
-#: Codes of a target that was patched again after a search on clones.
-SEARCHED = ("rolled_back_first", "clone_broke_first")
+#: Codes of a target that has had tries after a failure.
+SEARCHED = ("rolled_back_first", "clone_broke_first", "repaired_first", "search_resumed", "loss_stays")
 #: Words with which a node begins a text for the middle of a sentence; any other may be a name, whose case must stay.
 _SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 #: How sure it is that a package has broken a target, by the reason for the suspicion.
@@ -378,6 +387,8 @@ class TargetVerdict:
     breakage: Breakage | None = None
     #: Seconds from the snapshot to the rollback; what the guest wrote in that time is lost.
     discarded_seconds: int | None = None
+    #: Of a rollout's target: its tries after a failure; null if it has had none.
+    search: SearchRecord | None = None
 
     @property
     def tone(self) -> Tone:

@@ -26,6 +26,7 @@ from nanny_ops.protocol.patch import PackageChange, PatchRequest, ResultMetadata
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import (
     INSTALLATION,
+    Intake,
     Interrupted,
     PatchReport,
     ProbeResult,
@@ -87,6 +88,9 @@ class Guest:
     has_clones: bool = True
     #: The versions that each try has installed on a clone.
     tries: list[dict[str, int]] = field(default_factory=list)
+    #: The data that it takes from outside, and the source package of those packages that share one.
+    intake: list[Intake] = field(default_factory=list)
+    sources: dict[str, str] = field(default_factory=dict)
 
 
 class PackagedFleet(ScheduledFleet):
@@ -98,8 +102,10 @@ class PackagedFleet(ScheduledFleet):
         self.guests = {name: Guest(dict.fromkeys(names, 1)) for name, names in packages.items()}
         self.newest = {name: 1 for names in packages.values() for name in names}
 
-    def schedule(self, **fields: Any) -> None:
-        """Add a careful schedule whose first night begins in an hour."""
+    def schedule(self, *, searches: bool = False, **fields: Any) -> None:
+        """Add a careful schedule whose first night begins in an hour; unless it ``searches``, one try in each run."""
+        if not searches:
+            fields = {"max_rollbacks": 1} | fields
         self.call(window_service.create, window_request(cron="0 3 * * sat", duration_seconds=4 * 3600))
         self.add(**careful.schedule(fields) | {"select": {}})
 
@@ -227,7 +233,10 @@ class PackagedFleet(ScheduledFleet):
                 guest.rollbacks.pop()
                 broken = replace(tried, result="broken", reason=f"{SERVICE} has failed.", lost=[SERVICE])
                 outcome, changes, found = "rehearsal_failed", [], PatchReport(rehearsal=broken, suspects=found.suspects)
-        rows = [InstalledPackage(name, str(number), "all").to_row() for name, number in guest.has.items()]
+        rows = [
+            InstalledPackage(name, str(number), "all", guest.sources.get(name, "")).to_row()
+            for name, number in guest.has.items()
+        ]
         found = replace(found, installed=InstalledReport(digest="d", count=len(rows), rows=rows, architecture="amd64"))
         success = outcome in {"ok", "nothing_to_do"}
         done = ResultMetadata(operation_id=job.order.id, success=success, outcome=outcome, claim="c")
@@ -250,6 +259,7 @@ class PackagedFleet(ScheduledFleet):
             found,
             protection=Protection(kind=kind, name=name, ours=True, kept=True, made_at=stamp(job.start)),
             probes=[ProbeResult(name="services", healthy=not bad)],
+            intake=guest.intake,
             reboot_required="libc6" in new and not bad,
         )
         if bad:

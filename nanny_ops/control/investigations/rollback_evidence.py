@@ -13,6 +13,7 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
@@ -51,8 +52,9 @@ class Failure:
 
 
 def undone_since(tx: Tx, since: datetime) -> list[Failure]:
-    """Return the rollbacks and failed rehearsals of all teams since a time, oldest first."""
-    return [found for found in _failures(tx, investigation_store.setbacks_since(tx, since)) if found.is_undone]
+    """Return the rollbacks and failed rehearsals of all teams since a time, oldest first; not those of tries."""
+    failures = _failures(tx, investigation_store.setbacks_since(tx, since))
+    return [found for found in failures if found.is_undone and not found.patch.request_as(PatchSpec).follows]
 
 
 def for_investigation(tx: Tx, order: StoredOrder, now: datetime) -> dict[str, Any]:
@@ -101,9 +103,7 @@ def _of_patch(patch: StoredOrder) -> Failure | None:
 def _of_rollback(tx: Tx, rollback: StoredOrder) -> Failure | None:
     """Return the failure for which a rollout has rolled a guest back after its reboot."""
     target = rollout_store.target_of_order(tx, rollback.parent_id or "", rollback.target, rollback.id)
-    orders = target.orders if target else NO_ORDERS
-    if orders.first is not None and orders.first.rollback == rollback.id:  # a search on clones has followed it
-        orders = orders.first
+    orders = target.orders.round_of(rollback.id) if target else NO_ORDERS
     patch = order_store.find(tx, orders.patch)
     return Failure(patch, rollback, orders.failed_check, is_undone=True) if patch and orders.failed_check else None
 

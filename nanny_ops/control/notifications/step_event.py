@@ -12,6 +12,7 @@ from nanny_ops.protocol.logic import health, step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.verdict import DOWN
 
 #: The ends of the orders that a rollout or a node maintenance places.
 KINDS = frozenset({"patch.ended", "reboot.ended", "rollback.ended", "drain.ended"})
@@ -35,6 +36,8 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     if order.kind == "patch" and order.request_as(PatchSpec).client:
         return True
     target = _target(tx, order)
+    if target is not None and _is_harmless_try(target, order):
+        return True
     if target is not None and target.state == "failed" and target.order_id == order.id:
         return False
     end = patch_verdict.end_of(tx, order)
@@ -69,9 +72,8 @@ def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:
 def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order has found its guest broken, and its rollout rolls the guest back for that."""
     target = _target(tx, order)
-    if target is None or target.orders.failed_check != order.id:
-        return False
-    return target.orders.rollback != order.id
+    orders = target.orders.round_of(order.id) if target else None
+    return orders is not None and orders.failed_check == order.id and orders.rollback != order.id
 
 
 def is_undecided(tx: Tx, order: StoredOrder) -> bool:
@@ -90,6 +92,19 @@ def is_undecided(tx: Tx, order: StoredOrder) -> bool:
 
 def _target(tx: Tx, order: StoredOrder) -> Target | None:
     return rollout_store.target_of_order(tx, order.parent_id, order.target, order.id) if order.parent_id else None
+
+
+def _is_harmless_try(target: Target, order: StoredOrder) -> bool:
+    """Return whether an order belongs to a try after the first failure, and has not left its guest broken."""
+    rounds = target.orders.rounds
+    if not rounds or order.id in rounds[0].ids():
+        return False
+    own = target.orders.round_of(order.id)
+    if own in rounds or own.failed_check == order.id:
+        return True
+    if order.kind == "patch" and patch_verdict.of(order).level in DOWN:
+        return False
+    return order.outcome in {*GOOD, Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
 
 
 def _is_repeated(step: StoredOrder) -> bool:

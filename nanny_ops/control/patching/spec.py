@@ -93,7 +93,7 @@ class PatchSpec(PatchOptions):
     #: What its rollout has made the limit of.
     follows_canary: bool = False
     min_age_hours: int = 0
-    #: Of the patch after a search on clones: the patch that had failed, and the versions that were proven guilty.
+    #: Of a try on the guest: the first patch of its run, and the versions that clones have proven guilty.
     follows: str = ""
     guilty: list[tuple[str, str]] = field(default_factory=list)
 

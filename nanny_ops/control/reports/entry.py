@@ -16,8 +16,6 @@ from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
-from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch_report import restored
@@ -230,14 +228,12 @@ def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[R
 
 
 def _searched(tx: Tx, item: ReportTarget, reason: VerdictReason) -> ReportItem:
-    """Return the item of a target that was patched again after clones had proven the cause of its failure."""
-    patch, broken, explained = order_store.find(tx, item.order_id), list[str](), list[str]()
-    if patch and (target := rollout_store.target_of_patch(tx, patch.parent_id or "", patch.target, patch.id)):
-        breakage = rollout_verdict.of_first_patch(tx, target).breakage
-        broken = breakage.lines() if breakage else []
-        explained = found.lines() if (found := explanation.of(tx, patch)) else []
+    """Return the item of a target that has had tries after a failure."""
+    patch, search = order_store.find(tx, item.order_id), verdict_of(item).search
+    broken = [line for line in search.symptom if line not in reason.detail] if search else []
+    explained = found.lines() if patch and (found := explanation.of(tx, patch)) else []
     lines = [reason.entry.sentence, *broken, reason.detail, *explained]
-    return replace(item_of(item, *lines), status=reason.entry.words, headlines=len(lines))
+    return replace(item_of(item, *lines), status=reason.entry.words, advice=reason.entry.remedy, headlines=len(lines))
 
 
 def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:

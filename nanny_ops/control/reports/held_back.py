@@ -7,7 +7,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
@@ -156,17 +155,13 @@ def _of_target(
 
 def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, named: str) -> ReportItem:
     search, versions = own.search, [(item.name, item.version) for item in held]
-    lines, advice = [], ""
+    lines, advice = list[str](), ""
     blamed = [version for version in versions if version in search.blamed]
-    guilty = [version for version in blamed if version in own.guilty]
-    if on_guest := [version for version in guilty if version not in own.guilty_on_clone]:
-        lines.append(held_versions.proof(on_guest, broke_clone=False))
-    if on_clone := [version for version in guilty if version in own.guilty_on_clone]:
-        lines.append(held_versions.proof(on_clone, broke_clone=True))
-    if suspected := [version for version in blamed if version not in guilty]:
-        lines.append(f"Suspected of having broken it: {held_versions.describe(suspected)}.")
-    if guessed := [version for version in versions if version in search.pool and version not in blamed]:
-        lines.append(f"The cause is not known yet, and may be among these: {held_versions.describe(guessed)}.")
+    lines += held_versions.causes({version: own.proof_of(version) for version in blamed})
+    if guessed := [
+        version for version in versions if version in (*search.pool, *search.held) and version not in blamed
+    ]:
+        lines.append(held_versions.cause(guessed, "undecided"))
     if undone := [version for version in versions if version not in (*blamed, *guessed)]:
         release = held_versions.how_to_release(undone, named)
         lines.append(f"An admin has rolled back {held_versions.describe(undone)}. {release}")
@@ -175,9 +170,9 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     if fixes := [item.name for item in held if item.security]:
         lines.append(f"Security fixes among them: {join_names(fixes)}.")
     if guessed and search.has_given_up:
-        advice = f"After {MAX_FAILURES} rollbacks the search has ended. Find the cause, hold that package, and {patch}."
+        advice = f"To spare it more rollbacks, the search has ended. Find the cause, hold that package, and {patch}."
     elif guessed:
-        left = MAX_FAILURES - search.failures
+        left = search.limits.max_failures - search.failures
         lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
     release = f" To try this one again, run: {held_versions.release_command(blamed[0])}" if len(blamed) == 1 else ""
     lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")

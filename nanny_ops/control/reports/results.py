@@ -80,6 +80,9 @@ class _Facts:
     verdict: TargetVerdict | None = None
     #: Whether it was checked again before the report; None if no target was, or it had been checked just before.
     rechecked: bool | None = None
+    #: After tries: the patch and the reboot that tell how it is now, and the other patches whose updates it has kept.
+    decisive: Sequence[str] = ()
+    kept: Sequence[str] = ()
 
 
 def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
@@ -90,12 +93,17 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
         if child.kind in {"patch", "reboot"} and not child.is_probe:
             name = child.hostname if child.target == "host" else child.guest or child.target
             facts = found.setdefault(key, _Facts(name, child.target, child.hostname))
+            if facts.decisive and child.id not in facts.decisive:
+                continue
             if not (facts.state and child.started_at is None and child.status != Status.FAILED):
                 setattr(facts, child.kind, child)
     ids = [facts.patch.id for facts in found.values() if facts.patch]
+    ids += [key for facts in found.values() for key in facts.kept]
     changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
     results = [
-        _to_target(facts, changes.get(order_id, []), details.get(order_id, {}))
+        _to_target(
+            facts, [one for key in (*facts.kept, order_id) for one in changes.get(key, [])], details.get(order_id, {})
+        )
         for facts in found.values()
         for order_id in [facts.patch.id if facts.patch else ""]
         if facts.patch or facts.reboot or facts.state != "succeeded"
@@ -140,6 +148,9 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
         is_host = target_key.parse(row.target).is_host
         facts = _Facts(row.name, "host" if is_host else row.target, row.node, row.state, row.step, row.outcome or "")
         facts = replace(facts, reason=row.reason, verdict=rollout_verdict.of(row), rechecked=rechecked.get(row.place))
+        if row.search and row.state not in {"pending", "running"}:
+            facts.decisive = [row.orders.patch, row.orders.reboot]
+            facts.kept = [one.order_id for one in row.search.kept if one.order_id != row.orders.patch]
         yield row.target if is_host else f"{row.scope}/{row.target}", facts
 
 

@@ -142,8 +142,7 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
 def _try_anew(run: Run, target: Target) -> None:
     """Have the step of a target ordered again, with all its attempts and without their pauses."""
     orders = target.orders
-    # After a search on clones, the last patch tells that the search is over.
-    if orders.first is None and retry.last_attempt(run, target, target.order_id):
+    if retry.last_attempt(run, target, target.order_id):
         orders = orders.with_step(target.step, "")
     rollback = order_store.find(run.tx, orders.rollback)
     was_untouched = rollback is None or patch_verdict.end_of(run.tx, rollback) is StepEnd.FAILED

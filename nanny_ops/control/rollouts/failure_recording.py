@@ -23,8 +23,12 @@ def record(tx: Tx, terms: RolloutTerms, target: Target, verdict: TargetVerdict) 
     patch = order_store.find(tx, target.orders.patch)
     if patch is None or patch.team_id != target.team_id:
         return
+    # The history has a round since its end, and later tries may have added to it. Only a later loss is news.
+    done = verdict.search.try_of(patch.id) if verdict.search else None
+    if done is not None and not (done.result == "passed" and verdict.level in DOWN):
+        return
     later_checks = [key for key in (target.orders.recheck, target.orders.probe) if key]
-    failure_history.record(tx, patch, verdict, later_checks)
+    failure_history.record(tx, patch, verdict, later_checks, is_present=done is not None)
     if verdict.level in PASSED and patch_verdict.of(patch).level not in PASSED:  # it was checked on another node
         snapshot_update.let_expire(tx, patch)
     if terms.continues and patch.vmid is not None and verdict.level not in DOWN:

@@ -11,7 +11,6 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import (
     backup_check,
-    clone_search,
     lock,
     next_order,
     retry,
@@ -24,6 +23,7 @@ from nanny_ops.control.rollouts import (
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.target_end import Ending
+from nanny_ops.control.rollouts.tries import clones, progress
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -73,14 +73,14 @@ def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Endi
     if target.step != "patch" or ended.end in {StepEnd.CANCELLED, StepEnd.OUT_OF_TIME, StepEnd.NOT_FETCHED}:
         return False
     if order.request_as(PatchSpec).clone_only:
-        clone_search.record(run, target, order)
+        transition.change(run, target, clones.after_try(run, target, order))
         transition.wait(run, target, "")
         return True
     if order.id != target.orders.check or step_end.was_prevented(ended.end):
         return False
     # Without updates the patch would only make a backup, which nothing but a reboot needs.
     is_needless = order.outcome == Outcome.NOTHING_TO_DO and backup_check.applies(run, target, order)
-    if is_needless and not _needs_reboot(run, order):
+    if is_needless and not progress.is_open(target) and not _needs_reboot(run, order):
         transition.end(run, target, "succeeded", order.outcome, order.reason)
     else:
         transition.wait(run, target, "")  # if the check has failed, the patch will say why
@@ -144,7 +144,11 @@ def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
     report = verification.report_of(run, patch.id)
     if report.found == "stopped":  # it ran only for its patch, and its next start is as good as a reboot
         return False
-    return run.request.reboot == "always" or bool(report.reboot_required)
+    spec = patch.request_as(PatchSpec)
+    has_changed = spec.mode == "apply" and patch.outcome != Outcome.NOTHING_TO_DO
+    if spec.follows and not has_changed:  # such a try keeps no snapshot, so a failed boot would have no way back
+        return False
+    return run.request.reboot == "always" or (spec.reboot == "always" and has_changed) or bool(report.reboot_required)
 
 
 def _why_reboot_is_unsafe(report: PatchReport) -> str:
@@ -187,7 +191,7 @@ def _has_time(run: Run, target: Target, order: StoredOrder) -> bool:
     if target.step != "patch":
         return True
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    needed = retry.pause_after(run, order.spec.attempt) + next_order.needs(target)
+    needed = retry.pause_after(run, order.spec.attempt) + next_order.needs(run, target)
     return current is not None and run.now + needed < current.end
 
 

@@ -41,6 +41,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
         if order.spec.mode == "apply"
         and ((result := order.result_as(PatchSummary)).package_count or result.image_count)
     }
+    busy |= {canary.orders.patch for canary in canaries if canary.search and canary.search.kept}
     platforms = _platforms(run, canaries)
     proved = {platforms[canary.position] for canary in canaries if canary.orders.patch in busy}
     idle = {platforms[canary.position]: canary for canary in canaries if platforms[canary.position] not in proved}
@@ -108,7 +109,8 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
         rollout_verdict.of(canary),
         failure_history.of(patch_status_store.find(run.tx, *canary.place)).search,
     )
-    if verdict.level != "failed" or not verdict.reason(Outcome.ROLLED_BACK):
+    undone = [Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED] if run.request.tries_on_guest else [Outcome.ROLLED_BACK]
+    if verdict.level != "failed" or not verdict.reason(*undone):
         return False
     if not search.pool:
         return bool(search.blamed)

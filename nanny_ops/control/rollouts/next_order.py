@@ -8,30 +8,23 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.rollouts import backup_check, clone_search, lock, retry, transition, verification, version_limit
+from nanny_ops.control.rollouts import backup_check, lock, retry, transition, verification, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.control.rollouts.tries import bounds, drafts, progress
 from nanny_ops.protocol.logic.step_end import StepEnd
 
 
-def needs(target: Target) -> timedelta:
+def needs(run: Run, target: Target) -> timedelta:
     """Return the time that a target's next step needs; a patch includes the reboot that it may require."""
-    seconds = {
-        "patch": target.patch_seconds + target.reboot_seconds,
-        "reboot": target.reboot_seconds,
-        "probe": min(target.patch_seconds, estimate.DEFAULT_PATCH["dry-run"]),
-    }
-    return timedelta(seconds=seconds[target.step])
-
-
-def order_needs(run: Run, target: Target) -> timedelta:
-    """Return the time that a target's next order needs, which may be a try on a clone."""
-    if clone_search.is_trying(run, target):
-        return max(needs(target), clone_search.TRY)
-    return needs(target)
+    if target.step == "patch":
+        return bounds.needs(run, target)
+    if target.step == "reboot":
+        return timedelta(seconds=target.reboot_seconds)
+    return timedelta(seconds=min(target.patch_seconds, estimate.DEFAULT_PATCH["dry-run"]))
 
 
 def place(run: Run, target: Target, machine: Candidate, latest: datetime) -> None:
@@ -83,21 +76,16 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         child = child.with_request(replace(child.request_as(PatchSpec), repair=True))
     if _is_bound(run):
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
-    if clone_search.is_open(run, target):
-        child = clone_search.next_order(run, target, machine, child)
-        if child.request_as(PatchSpec).clone_only:
-            return child, orders
-        return _completed(run, target, machine, child), orders
-    if backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
+    if progress.is_open(target):
+        child, is_check = drafts.next_try(run, target, machine, child)
+        if not child.request_as(PatchSpec).clone_only:
+            child = _completed(run, target, machine, child)
+    elif backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none", held_back=[]))
         is_check = True
     else:
         child, is_check = version_limit.apply(run, target, machine, child)
         child = _completed(run, target, machine, child)
-    if second := clone_search.second_patch(run, target):
-        orders = replace(orders, second_patch=second.id)
-        if not is_check:
-            child = clone_search.in_place_of(second, child)
     return child, replace(orders, check=child.id) if is_check else orders
 
 
@@ -127,7 +115,7 @@ def _completed(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     child = version_limit.with_updaters(run, target, child, is_bound=_is_bound(run))
     if machine.guest is None:
         return child
-    return child.with_request(replace(child.request_as(PatchSpec), reboot=run.request.reboot))
+    return child.with_request(replace(child.request_as(PatchSpec), reboot=drafts.reboot_rule(run, target)))
 
 
 def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:
@@ -136,7 +124,7 @@ def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:
     if target.orders.reboot:  # it ran before its patch, so the check must not start it and call it healthy
         spec = replace(spec, start_stopped=False)
     if verification.can_compare(run, target, machine):
-        return child.with_request(replace(spec, verifies=target.orders.patch))
+        return child.with_request(replace(spec, verifies=verification.baseline_patch(run, target)))
     return child.with_request(replace(spec, probes=[*spec.probes, *verification.unit_probes(run, target)]))
 
 
@@ -145,7 +133,7 @@ def _with_limits(run: Run, target: Target, child: StoredOrder, latest: datetime)
     last = retry.last_attempt(run, target, target.orders.of_step(target.step))
     spec = replace(
         child.spec,
-        estimate_seconds=int(order_needs(run, target).total_seconds()),
+        estimate_seconds=int(needs(run, target).total_seconds()),
         attempt=last[0].spec.attempt + 1 if last else 0,
         is_urgent=verification.is_urgent(run, target),
     )

@@ -52,6 +52,7 @@ LATER_TERMS = {
     "halt_on": "outcome",
     "after_failure": "wait",
     "recheck_minutes": 0,
+    "max_rollbacks": 1,
 }
 LATER_POLICY = {
     "ignore_exclusion": False,

@@ -107,7 +107,9 @@ def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay:
         child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
     except (Conflict, NoScriptForTarget, NotFound, ValidationFailed):
         return False
-    child = child.with_request(replace(child.request_as(PatchSpec), verifies=target.orders.patch, is_recheck=True))
+    child = child.with_request(
+        replace(child.request_as(PatchSpec), verifies=verification.baseline_patch(run, target), is_recheck=True)
+    )
     child = child.with_request(replace(child.spec, attempt=attempt))
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
     lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))

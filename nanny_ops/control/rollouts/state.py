@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats
+from nanny_ops.control.patching.failure.search.pool import Version
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
@@ -30,6 +31,15 @@ class Origin:
     """What is stored with the request of a rollout: the one whose failed targets it tries again, if any."""
 
     retry_of: str = ""
+
+
+@dataclass(frozen=True)
+class OpenSearch:
+    """A target in the midst of its tries, with the versions of its failed patch that no other target runs."""
+
+    name: str
+    unproven: set[Version]
+    has_passed: bool
 
 
 def request_of(order: StoredOrder) -> RolloutRequest:
@@ -56,6 +66,8 @@ class Run:
     tested: dict[str, Tested] | None = field(default=None, init=False)
     #: Likewise what is held back after failures.
     suspects: Suspects | None = field(default=None, init=False)
+    #: And the searches of its ring.
+    searches: list[OpenSearch] | None = field(default=None, init=False)
 
     @classmethod
     def load(cls, tx: Tx, order: StoredOrder, now: datetime) -> Self:

@@ -15,11 +15,11 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import (
-    clone_search,
     idle_canary,
     lock,
     next_order,
     recheck,
+    rings_after_failure,
     transition,
     verification,
     window,
@@ -31,6 +31,7 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.tries import progress as try_progress
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
@@ -100,7 +101,7 @@ def _advance_ring(run: Run) -> datetime | None:
         return _recheck(run)
     if run.ring.skipped:
         _withdraw(run)
-    rollout_target.end_hopeless_searches(run)
+    rollout_target.end_due_tries(run)
     if run.ring.skipped:
         rollout_target.give_up_broken(run, "Its ring was skipped.")
         rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
@@ -165,7 +166,7 @@ def _will_exceed_budget(run: Run, failed: int) -> bool:
 def _halt_if_failed(run: Run) -> bool:
     """Halt the rollout if its ring has failed; return whether it has."""
     counts = run.ring_counts()
-    reason = rollout_ring.failure_reason(run.ring, counts, is_last=run.is_last_ring)
+    reason = rollout_ring.failure_reason(run.ring, counts, is_last=not _must_prove(run, counts.total()))
     reason = reason or _untested_reason(run, counts["failed"])
     if not reason:
         return False
@@ -176,6 +177,14 @@ def _halt_if_failed(run: Run) -> bool:
     run.enter("halted", reason + run.remarks(), "halted", code="failures")
     recheck.place(run)
     return True
+
+
+def _must_prove(run: Run, size: int) -> bool:
+    """Return whether later rings rely on a success in this one. Those that the plan has added rely on the canary."""
+    if run.is_last_ring or not (run.request.continues and run.progress.ring):
+        return not run.is_last_ring
+    later = {ring.name for ring in run.progress.rings[run.progress.ring + 1 :]}
+    return run.ring.excused < size and not later <= {rings_after_failure.NAME, rollout_ring.OWN_RING}
 
 
 def _cause(target: Target) -> str:
@@ -201,7 +210,7 @@ def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
         return False
     if not (run.ring_counts()["succeeded"] and lock.are_all_that_is_left(run)):
         return False
-    if any(clone_search.is_open(run, target) for target in ready):  # its failure counts in this ring
+    if any(try_progress.is_open(target) for target in ready):  # its failure counts in this ring
         return False
     for target in ready:
         transition.change(run, target, replace(target, ring=len(progress.rings) - 1))
@@ -230,7 +239,7 @@ def _start_in_turn(
     for target, is_try in _in_turn(run, ready):
         if running >= room and not is_try:
             continue
-        latest = current.end - next_order.order_needs(run, target)
+        latest = current.end - next_order.needs(run, target)
         if latest <= run.now:
             _miss_if_too_long(run, target, current, following)
             continue
@@ -262,7 +271,7 @@ def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
         target, is_try = entry
         return target.step == "patch", lock.is_waiting(target), is_try
 
-    return sorted(((target, clone_search.is_trying(run, target)) for target in ready), key=turn)
+    return sorted(((target, try_progress.is_on_clone(run, target)) for target in ready), key=turn)
 
 
 def _room(run: Run, running: int) -> int:
@@ -271,10 +280,10 @@ def _room(run: Run, running: int) -> int:
     That is its concurrency, and one more for each try on a clone and for each patch that only watches its services.
     """
     limit = run.ring.concurrency
-    if not running or not (run.request.compares_services or run.ring.searched):
+    if not running or not (run.request.compares_services or run.request.continues):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
-    tries = sum(clone_search.is_trying(run, target) for target in targets)
+    tries = sum(try_progress.is_on_clone(run, target) for target in targets)
     if not run.request.compares_services:
         return limit + tries
     return limit + tries + watched.excused(run.tx, [target.order_id for target in targets], limit)
@@ -296,7 +305,7 @@ def _begin(run: Run) -> None:
 
 def _miss_if_too_long(run: Run, target: Target, current: Span, following: Span | None) -> None:
     """Mark a target as missed if it fits neither this window nor the next; it would block its ring."""
-    needs = next_order.needs(target)
+    needs = next_order.needs(run, target)
     if following is not None and all(needs >= span.end - span.start for span in (current, following)):
         reason = f"It is expected to take {needs}, which does not fit the window; make the window longer."
         transition.give_up(run, target, Outcome.BLOCKED, reason)
@@ -401,7 +410,7 @@ def _hold(run: Run) -> datetime | None:
     rollout_store.change_pending(run.tx, run.order.id, progress.ring, reason="", awaited_lock=None, waiting_since=None)
     has_urgent = _see_to_urgent(run)
     is_busy = _withdraw(run)
-    rollout_target.end_hopeless_searches(run)
+    rollout_target.end_due_tries(run)
     if has_urgent:
         return run.now + AGAIN
     if is_busy:

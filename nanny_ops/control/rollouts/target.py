@@ -19,7 +19,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.rollouts import (
-    clone_search,
     follow_up,
     lock,
     next_order,
@@ -34,6 +33,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.transition import GONE
+from nanny_ops.control.rollouts.tries import clones, others
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -61,8 +61,6 @@ def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
             still_open.append((target, child))
         else:
             follow_up.apply(run, target, child)
-            if target.state == "failed" and (searched := clone_search.begin(run, target)):
-                transition.go_to(run, target, searched, "patch")
     return still_open
 
 
@@ -100,15 +98,12 @@ def cancel_unless_begun(run: Run, target: Target, order_id: str) -> bool:
     return True
 
 
-def end_hopeless_searches(run: Run) -> None:
-    """End the searches on clones that have no order, and cannot go on tonight."""
-    if not run.ring.searched:
-        return
-    for target in rollout_store.in_state(run.tx, run.progress, "pending"):
-        if not clone_search.is_open(run, target):
-            continue
-        if reason := clone_search.obstacle(run, target, next_order.needs(target)):
-            transition.end_search(run, target, reason)
+def end_due_tries(run: Run) -> None:
+    """End the targets that are between two tries, and get no further one in this run."""
+    if run.request.continues:
+        for target in rollout_store.with_rounds(run.tx, run.progress):
+            if target.state == "pending":
+                transition.end_tries_if_due(run, target)
 
 
 def give_up_broken(run: Run, reason: str) -> None:
@@ -154,7 +149,7 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     if machine is None:
         transition.end(run, target, "skipped", target.outcome, GONE)
     elif reason := _exclusion(run, target, machine):
-        _leave_alone(run, target, reason)
+        transition.end(run, target, "skipped", None, reason)
     elif last is not None and not retry.is_due(run, target, *last):
         return
     elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):
@@ -184,13 +179,6 @@ def _exclusion(run: Run, target: Target, machine: Candidate) -> str:
     if target.step != "patch":
         return ""
     return guest_exclusion.reason_against(machine.guest, run.request.policy, run.now)
-
-
-def _leave_alone(run: Run, target: Target, reason: str) -> None:
-    if clone_search.is_open(run, target):  # its patch has failed, and the report must still say so
-        transition.end_search(run, target, reason)
-    else:
-        transition.end(run, target, "skipped", None, reason)
 
 
 def _is_evidence_outdated(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:
@@ -253,7 +241,8 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
         return found
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
-    reason = version_limit.wait_reason(run, target) or clone_search.wait_reason(run, target, machine)
+    reason = version_limit.wait_reason(run, target) or clones.wait_reason(run, target, machine)
+    reason = reason or others.wait_reason(run, target, machine)
     return Obstacle(Answer.WAIT, reason) if reason else None
 
 

@@ -15,25 +15,40 @@ state                 means
 from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.rollouts import clone_search, lock, target_end, verification
+from nanny_ops.control.rollouts import lock, target_end, verification
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.tries import bounds, clones, course, progress
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import TargetState, TargetStep
-from nanny_ops.protocol.updater import is_application
 
 GONE = "It is gone, or no longer in the team."
+_OPEN = frozenset({"pending", "running"})
 
 
 def change(run: Run, target: Target, changed: Target) -> None:
     """Give a target the values of its ``changed`` copy, and write it if any differs."""
-    if changed.state in {"failed", "missed", "skipped"} and clone_search.is_open(run, target):
-        end_search(run, target, changed.reason)
-    elif changed != target:
-        vars(target).update(vars(changed))
-        rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept)
+    if changed.state in {"failed", "missed", "skipped"} and progress.is_between_rounds(run, target):
+        _after_obstacle(run, target, changed.reason)
+        return
+    was_open = target.state in _OPEN
+    _write(run, target, changed)
+    if was_open and target.state not in _OPEN:
+        _write(run, target, course.after_round(run, target))
+        if target.state in _OPEN:
+            end_tries_if_due(run, target)
+        else:
+            course.after_end(run, target)
+
+
+def _write(run: Run, target: Target, changed: Target) -> None:
+    if changed == target:
+        return
+    if target.orders.rounds or changed.orders.rounds:
+        run.searches = None
+    vars(target).update(vars(changed))
+    rollout_verdict.save(run.tx, run.request, target, run.progress.rings[target.ring].accept)
 
 
 def end(run: Run, target: Target, state: TargetState, outcome: str | None, reason: str) -> None:
@@ -87,25 +102,24 @@ def fail(run: Run, target: Target, outcome: str | None, reason: str) -> None:
         # The verdict reads the evidence from the order ``probe``, which by now is the rollback or the check after it.
         is_check = orders.failed_check not in {orders.patch, orders.reboot}
         target.orders = replace(orders, probe=orders.failed_check if is_check else "")
-    is_new = target.state != "failed"
     end(run, target, "failed", outcome, reason)
-    if is_new and run.request.continues and _was_its_own_updater(target):
-        run.progress.rings[target.ring].excused += 1
 
 
-def _was_its_own_updater(target: Target) -> bool:
-    """Return whether a guest was rolled back for the update of its application."""
-    breakage = rollout_verdict.of(target).breakage
-    return target.outcome == Outcome.ROLLED_BACK and breakage is not None and is_application(breakage.package)
+def end_tries_if_due(run: Run, target: Target) -> None:
+    """End a target between two tries that gets no further one; later runs go on with what is left of its search."""
+    if progress.is_between_rounds(run, target) and (stop := bounds.stop(run, target)):
+        _end_tries(run, target, stop, "")
 
 
-def end_search(run: Run, target: Target, reason: str) -> None:
-    """End the search on clones early: the target has failed as it had before, and later runs go on with the search."""
-    target.orders = clone_search.end(run, target, reason)
-    target.step = "probe" if target.orders.rollback_check else "patch"
-    last = order_store.find(run.tx, target.orders.rollback_check or target.orders.patch)
-    if last is None:
-        fail(run, target, target.outcome, GONE)
+def _after_obstacle(run: Run, target: Target, reason: str) -> None:
+    """Go on after a try that could not begin: on the guest if it was one on a clone, and else not in this run."""
+    if progress.is_on_clone(run, target) and target.state == "pending" and run.request.tries_on_guest:
+        clones.end(run, target, reason or "An order did not begin.")
+        end_tries_if_due(run, target)
     else:
-        failure = target_end.of(run, target, last)
-        fail(run, target, failure.outcome, failure.reason)
+        _end_tries(run, target, "obstacle", reason)
+
+
+def _end_tries(run: Run, target: Target, stop: str, detail: str) -> None:
+    _write(run, target, course.close(run, target, stop, detail))
+    course.after_end(run, target)

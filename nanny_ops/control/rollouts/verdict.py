@@ -5,19 +5,15 @@ from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
-from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import held_versions, next_steps
-from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS
+from nanny_ops.control.rollouts.tries import summary
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import RolloutTerms
-from nanny_ops.protocol.text.plural import counted
-from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, TONES, TargetVerdict, VerdictReason
+from nanny_ops.protocol.verdict import DOWN, TONES, TargetVerdict, VerdictReason
 
 
 def of(target: Target) -> TargetVerdict:
@@ -71,33 +67,18 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     if target.orders.failed_check:
         facts = replace(facts, awaits="check" if target.orders.rollback else "rollback")
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)
-    if first := _of_search(tx, target, has_passed=verdict.level in PASSED):
-        reasons = sorted([first, *verdict.reasons], key=lambda reason: LEVELS.index(reason.entry.level))
-        return replace(verdict, level=reasons[0].entry.level, reasons=reasons)
-    return verdict
+    if (record := target.search) is None:
+        return verdict
+    if target.orders.rounds and target.state not in {"pending", "running"}:
+        verdict = summary.added_to(verdict, record, _discarded_settings(tx, target))
+    return replace(verdict, search=record)
 
 
-def of_first_patch(tx: Tx, target: Target) -> TargetVerdict:
-    """Return the verdict with which a target had failed before its search on clones, without the node's suspect."""
-    orders = target.orders.first or NO_ORDERS
-    facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if orders.rollback else Facts()
-    return next_steps.without_suspect(patch_verdict.judge_target(tx, target.team_id, orders.to_stored(), facts))
-
-
-def _of_search(tx: Tx, target: Target, *, has_passed: bool) -> VerdictReason | None:
-    """Return what a target has been through, if a search on clones has led to a second patch, and that has ended."""
-    if target.orders.first is None or target.state in {"pending", "running"}:
-        return None
-    last = order_store.find(tx, target.orders.patch)
-    second = order_store.find(tx, target.orders.second_patch) if target.orders.second_patch else last
-    if second is None or not (guilty := second.request_as(PatchSpec).guilty):
-        return None
-    first = of_first_patch(tx, target)
-    broke_clone = bool(first.reason(Outcome.REHEARSAL_FAILED))
-    # Not what broke: a line is cut where it gets long, and a quoted log would push the proof out.
-    lines = [*replace(first, breakage=None).headlines()[1:], held_versions.proof(guilty, broke_clone=broke_clone)]
-    if has_passed and last is not None and (count := last.result_as(PatchSummary).package_count):
-        installed = counted(count, "other update is", "other updates are")
-        lines.append(f"It is held back until there is a newer version, and the {installed} installed.")
-    code = "clone_broke_first" if broke_clone else "rolled_back_first"
-    return VerdictReason(code=code, detail=" ".join(lines))
+def _discarded_settings(tx: Tx, target: Target) -> list[VerdictReason]:
+    """Return the pending settings that the rollback of another round has cost; no later round restores them."""
+    for orders in target.orders.rounds:
+        facts = Facts(state="failed", step="probe", outcome=Outcome.ROLLED_BACK) if orders.rollback else Facts()
+        found = patch_verdict.judge_target(tx, target.team_id, orders.to_stored(), facts).reason("pending_discarded")
+        if found is not None and orders.patch != target.orders.patch:
+            return [found]
+    return []

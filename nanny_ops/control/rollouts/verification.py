@@ -29,10 +29,20 @@ URGENT_FOR = timedelta(hours=2)
 
 def can_compare(run: Run, target: Target, machine: Candidate) -> bool:
     """Return whether the node that has the target now can compare it with its state before the patch."""
-    patch = order_store.find(run.tx, target.orders.patch)
+    patch = order_store.find(run.tx, baseline_patch(run, target))
     if machine.agent is None or patch is None:
         return False
     return carried_baseline.can_check(run.tx, patch, machine.agent)
+
+
+def baseline_patch(run: Run, target: Target) -> str:
+    """Return the patch with whose state before it a check compares. A node keeps only the state before its last one.
+
+    That may be a try which has followed the target's patch, and was undone.
+    """
+    patches = [one.patch for one in target.orders.rounds]
+    later = patches[patches.index(target.orders.patch) + 1 :] if target.orders.patch in patches else []
+    return next((key for key in reversed(later) if report_of(run, key).watch is not None), target.orders.patch)
 
 
 def unit_probes(run: Run, target: Target) -> list[Probe]:

@@ -14,6 +14,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import cve, script_support
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
@@ -43,6 +44,11 @@ def apply(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> t
     """
     if check := after_failure.check_before(run, target, machine, child, _check(run, target)):
         return check, True
+    return with_limits(run, target, machine, child)
+
+
+def with_limits(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> tuple[StoredOrder, bool]:
+    """Return the same as :func:`apply` for a target whose last order has just shown its health and its updates."""
     child, is_check = _limit(run, target, machine, child)
     if is_check:
         return child, True
@@ -123,6 +129,10 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
             tested_store.put(run.tx, target, Proof("", "", [], [], images, is_canary=not target.ring))
         return
     held = [bare_name(item["name"]) for item in report["left"] if item["version"] and item["why"] not in LEFT_BY_ALL]
+    if run.request.tries_on_guest and not target.ring:
+        # One of these is guilty, and no hold keeps it from the others. So the old versions count as the tested ones.
+        pool = failure_history.of(patch_status_store.find(run.tx, *target.place)).search.pool
+        held = list(set(held) - {bare_name(name) for name, _ in pool})
     added = [bare_name(item.name) for item in patch_store.changes_of(run.tx, child.id) if item.action == "install"]
     proof = Proof(
         rollout_tested.platform_of(found), found.set_id, sorted(held), added, images, is_canary=not target.ring

@@ -45,7 +45,7 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
 def _outdated(shown: wire.Schedule) -> list[str]:
     """Name the command that adds the careful defaults which a schedule lacks, unless it has the newest of them."""
     missing = careful.missing(asdict(shown))
-    if missing.keys().isdisjoint({"after_failure", "halt_on"}):
+    if missing.keys().isdisjoint({"after_failure", "halt_on", "max_rollbacks"}):
         return []
     command = shlex.join(["nanny-ops", "schedule", "change", shown.name, "--careful"])
     lacks = plan_words.join(careful.WORDS[name] for name in missing)

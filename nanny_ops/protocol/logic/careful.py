@@ -31,7 +31,9 @@ ROLLOUT: dict[str, Any] = {
     ],
 }
 #: Further fields of a schedule whose rollout installs updates; nobody is waiting for its end.
-SCHEDULE: dict[str, Any] = {"after_failure": "continue", "recheck_minutes": 15}
+SCHEDULE: dict[str, Any] = {"after_failure": "continue", "recheck_minutes": 15, "max_rollbacks": 8}
+#: And of its policy. A rollback for a lost function needs the tries that install the other updates afterwards.
+SCHEDULE_POLICY: dict[str, Any] = {"undo_losses": True}
 #: What each default that a stored schedule may lack is called in its preview.
 WORDS = {
     "protect": "a snapshot or backup",
@@ -42,9 +44,11 @@ WORDS = {
     "halt_on": "the halt for a degraded guest",
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
+    "max_rollbacks": "the search in the same night",
+    "undo_losses": "the rollback for a lost function",
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}
-_PLAIN |= {"recheck_minutes": 0}
+_PLAIN |= {"recheck_minutes": 0, "max_rollbacks": 1}
 #: The length of a window whose request gives none.
 NIGHT_SECONDS = 4 * 3600
 
@@ -119,7 +123,9 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a schedule: the given ones, and the defaults that go with them."""
     found = terms(given)
     is_rollout = not given.get("offline") and given.get("maintenance") is None
-    return SCHEDULE | found if is_rollout and found["policy"]["mode"] == "apply" else found
+    if not is_rollout or found["policy"]["mode"] != "apply":
+        return found
+    return SCHEDULE | found | {"policy": SCHEDULE_POLICY | found["policy"]}
 
 
 def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
@@ -134,13 +140,15 @@ def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
         found["probes"] = [*own["probes"], *usual["policy"]["probes"]]
     if not own["restart_services"]:
         found["restart_services"] = True
+    if "undo_losses" in usual["policy"] and not own["undo_losses"]:
+        found["undo_losses"] = True
     return found | {name: usual[name] for name, plain in _PLAIN.items() if name in usual and stored[name] == plain}
 
 
 def completed(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return a schedule with the defaults that it lacks."""
     found = missing(stored)
-    own = stored["policy"] | {name: found.pop(name) for name in POLICY if name in found}
+    own = stored["policy"] | {name: found.pop(name) for name in POLICY | SCHEDULE_POLICY if name in found}
     if own["protect"] != stored["policy"]["protect"]:
         own["backup_storage"] = own["backup_storage"] or ANY_STORAGE
     return dict(stored) | found | {"policy": own}

@@ -38,7 +38,7 @@ ADDED: dict[Release, dict[str, Any]] = {
         "run_updaters": False,
         "start": False,
     },
-    (0, 6): {"accept_loss": False, "guest_ids": [], "undo_losses": False},
+    (0, 6): {"accept_loss": False, "guest_ids": [], "max_rollbacks": 1, "undo_losses": False},
 }
 DEFAULTS = {name: default for added in ADDED.values() for name, default in added.items()}
 #: The requests that have such fields. In others, the same names may be a user's own.
@@ -59,7 +59,9 @@ PATHS = frozenset(
 #: The fields of those requests that hold further records.
 _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "select"})
 #: A new schedule may get careful values for these if they are left out, so there a default is a choice.
-_CAREFUL = frozenset({"after_failure", "halt_on", "recheck_minutes", "restart_services", "versions"})
+_CAREFUL = frozenset(
+    {"after_failure", "halt_on", "max_rollbacks", "recheck_minutes", "restart_services", "undo_losses", "versions"}
+)
 #: Without these the same is installed; it is only shown and told in another way.
 _DISPENSABLE = frozenset({"by_hand"})
 

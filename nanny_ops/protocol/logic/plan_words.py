@@ -351,7 +351,12 @@ def _after_failure(plan: RolloutPlan) -> Iterator[str]:
     yield from _cautions(_targets(plan))
     yield from _doubts(_targets(plan))
     yield from _held_back(_targets(plan))
-    if plan.request.continues:
+    if plan.request.tries_on_guest:
+        yield (
+            "After a rollback the same run installs the other updates, and searches for the guilty one: with at most "
+            f"{counted(plan.request.max_rollbacks, 'rollback')} of a guest, which each discard its latest writes."
+        )
+    elif plan.request.continues:
         yield "After a failure the next run goes on, without the suspect versions and the guests that need attention."
 
 

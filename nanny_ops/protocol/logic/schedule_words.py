@@ -50,6 +50,7 @@ _WORDED = frozenset(
     | {"reboot", "rings", "versions", "min_age_hours", "halt_on", "after_failure", "recheck_minutes", "approvers"}
     | {"mode", "only", "security_only", "cves", "update_images", "run_updaters", "protect", "rollback", "probes"}
     | {"restart_services", "restart_except", "snapshot_keep", "snapshot_max_age_hours", "hooks", "backup_storage"}
+    | {"max_rollbacks", "undo_losses"}
 )
 
 
@@ -193,6 +194,12 @@ def _course(schedule: ScheduleRequest) -> dict[str, str]:
     if schedule.min_age_hours:
         found["minimum age"] = duration.describe(schedule.min_age_hours * 3600)
     failure = "the next run goes on without the suspects" if schedule.continues else "a halted run waits for you"
+    if schedule.tries_on_guest:
+        failure = (
+            f"the same run installs the rest, with at most {counted(schedule.max_rollbacks, 'rollback')} of a guest"
+        )
+    if schedule.policy.undo_losses:
+        failure += "; a lost function is undone"
     if schedule.halt_on == "verdict":
         failure += "; a lost service counts as a failure"
     found["after a failure"] = failure

@@ -44,6 +44,7 @@ EVERY_KIND = {"kinds": ["host", "lxc", "qemu"]}
 PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
     "backup_storage", "rollback", "snapshot_keep", "start_stopped", "restart_services", "rehearse", "keep_backups",
+    "undo_losses",
 )  # fmt: skip
 
 
@@ -183,6 +184,9 @@ class RawOptions:
     ] = False
     restart_services: Annotated[
         bool, typer.Option(help="Restart services that use replaced files.", rich_help_panel=SAFETY_PANEL)
+    ] = False
+    undo_losses: Annotated[
+        bool, typer.Option(help="Also roll back for a lost function, such as a page.", rich_help_panel=SAFETY_PANEL)
     ] = False
     restart_except: Annotated[
         Words, typer.Option(help="Services not to restart; 'postgresql*' is a pattern.", rich_help_panel=SAFETY_PANEL)

@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.duration import duration, parse_duration
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.patch_order import UntestedRule
-from nanny_ops.protocol.rollout import MAX_RECHECK_MINUTES, AfterFailure, RebootRule, Versions
+from nanny_ops.protocol.rollout import MAX_RECHECK_MINUTES, MAX_ROLLBACKS, AfterFailure, RebootRule, Versions
 from nanny_ops.protocol.verdict import HaltOn
 
 PANEL = "Rollout"
@@ -54,6 +54,15 @@ class Terms(patch_run.RawOptions):
     after_failure: Annotated[
         str, choice(get_args(AfterFailure), "What later runs do after a failure", rich_help_panel=PANEL)
     ] = "wait"
+    max_rollbacks: Annotated[
+        int,
+        typer.Option(
+            min=1,
+            max=MAX_ROLLBACKS,
+            help="Rollbacks of a guest while a run searches for the guilty update.",
+            rich_help_panel=PANEL,
+        ),
+    ] = 1
     recheck: Annotated[
         int,
         duration(
@@ -118,6 +127,7 @@ def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
         "min_age_hours": typed.min_age,
         "after_failure": typed.after_failure,
         "recheck_minutes": typed.recheck,
+        "max_rollbacks": typed.max_rollbacks,
         "halt_on": typed.halt_on,
         "reboot": typed.reboot,
         "reboot_timeout_seconds": parse_duration(typed.reboot_timeout),

@@ -5,7 +5,8 @@ from collections.abc import Sequence
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.protocol.operation import Outcome
@@ -21,7 +22,7 @@ def after(tx: Tx, search: Search, order: StoredOrder, failed: Sequence[str]) -> 
     """Return the search after a try; ``failed`` are the IDs of the guest's failed patch and of its later checks."""
     report, *of_guest = (restored(patch_store.report_of(tx, key) or {}) for key in (order.id, *failed))
     clone = report.rehearsal
-    if order.outcome != Outcome.NOTHING_TO_DO or clone is None or search.tries is None:
+    if order.outcome != Outcome.NOTHING_TO_DO or clone is None or search.clones is None:
         return search.without_clones(order.reason[:MAX_REASON] or "A try has made no clone.")
     losses = {name: label for one in of_guest for name, label in _losses(one).items()}
     # The other updates could break these again, and no clone would warn of it.
@@ -31,8 +32,10 @@ def after(tx: Tx, search: Search, order: StoredOrder, failed: Sequence[str]) -> 
     if has_broken and losses.keys().isdisjoint(_losses(report)):
         return search.without_clones(f"A clone failed in another way: {clone.reason[:MAX_REASON]}")
     changes = [*failure_history.on_clone(report), *failure_history.refused(report)]
-    known = {(one.name, one.version): one for one in changes if (one.name, one.version) in search.tries.versions}
-    return search.after_try(failure_history.rank(tx, order, list(known.values())), has_broken=has_broken)
+    known = {(one.name, one.version): one for one in changes if (one.name, one.version) in search.clones.versions}
+    changes = list(known.values())
+    installed = reading.pool(tx, order, failure_history.rank(tx, order, changes), changes)
+    return search.after_clone(installed, has_broken=has_broken)
 
 
 def _losses(report: PatchReport) -> dict[str, str]:

@@ -23,19 +23,23 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
-from nanny_ops.control.patching.failure.boot_suspects import BOOT
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.failure.search import stored as stored_search
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
-from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES, Search
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
-from nanny_ops.protocol.patch_report import INSTALLATION, PatchReport, restored
+from nanny_ops.protocol.patch_report import PatchReport, restored
+from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
 
@@ -60,10 +64,10 @@ class FailureHistory:
     in_a_row: int = 0
     #: Whether that was only its clone.
     broke_clone: bool = False
+    #: Whether a failure of its search has shown only after its patch had passed, at the reboot.
+    failed_at_reboot: bool = False
     #: Whether dpkg has left a suspect half installed on it, and no patch has put that in order since.
     is_half_installed: bool = False
-    #: The services, ports and pages that it lost then.
-    lost: list[str] = field(default_factory=list)
     #: The units that failed then, or had a part in it.
     units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
@@ -95,7 +99,7 @@ class FailureHistory:
     @property
     def suspects(self) -> list[Version]:
         """Return all versions that it speaks against."""
-        return list(dict.fromkeys([*self.search.blamed, *self.search.pool, *self.accepted, *self.undone]))
+        return list(dict.fromkeys([*self.search.blamed, *self.search.pool, *self.accepted, *self.held]))
 
     @property
     def held(self) -> list[Version]:
@@ -108,7 +112,7 @@ class FailureHistory:
 
         While it stays broken, no run can test a guess on it. So a guess counts too, if it is about one source.
         """
-        guessed = self.search.pool[: self.search.withheld]
+        guessed = self.search.guessed
         if self.damage is None or len({number for _, number in guessed}) > 1:
             guessed = []
         return [*self.search.blamed, *self.accepted, *guessed]
@@ -116,6 +120,14 @@ class FailureHistory:
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
         return self.search.keeps(version) or version in self.accepted or version in self.undone
+
+    def proof_of(self, version: Version) -> Proof:
+        """Return how sure it is that a suspect has broken the target."""
+        if version in self.guilty:
+            return "rehearsal" if version in self.guilty_on_clone else "clone"
+        if version in self.search.proven:
+            return "rehearsal" if self.broke_clone else "guest"
+        return "suspected" if version in self.search.blamed else "undecided"
 
     def found_at(self, version: Version) -> datetime:
         """Return when a version has become its suspect, or a later one has."""
@@ -128,12 +140,14 @@ class FailureHistory:
 
     def is_tried_by(self, names: Collection[str]) -> bool:
         """Return whether an update of these packages may bring the failure back."""
-        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool, *self.released)}
+        suspects = {name for name, _ in (*self.search.blamed, *self.search.pool, *self.search.freed, *self.released)}
         return bool(names) and bool(self.in_a_row or suspects.intersection(names))
 
     def releasing(self, versions: Collection[Version]) -> "FailureHistory":
         """Return the history in which these suspects are tried again, also if the target was given up."""
-        found = [version for version in versions if version in (*self.search.blamed, *self.search.pool)]
+        found = [
+            version for version in versions if version in (*self.search.blamed, *self.search.pool, *self.search.held)
+        ]
         accepted = [version for version in self.accepted if version not in versions]
         rest = replace(self, accepted=accepted)
         if not found:
@@ -144,17 +158,18 @@ class FailureHistory:
 
 def of(status: Upkeep | None) -> FailureHistory:
     """Return the failure history in a patch status; an empty one if it has none."""
-    return msgspec.convert((status and status.body.get(KEY)) or {}, FailureHistory)
+    return _read((status and status.body.get(KEY)) or {})
+
+
+def _read(body: dict[str, Any]) -> FailureHistory:
+    return msgspec.convert(stored_search.in_history(body), FailureHistory)
 
 
 def of_team(tx: Tx, team_id: str) -> dict[Place, FailureHistory]:
     """Return the open failure histories of a team."""
 
     def read() -> dict[Place, FailureHistory]:
-        found = {
-            place: msgspec.convert(body, FailureHistory)
-            for place, body in failure_history_store.of_team(tx, team_id).items()
-        }
+        found = {place: _read(body) for place, body in failure_history_store.of_team(tx, team_id).items()}
         return {place: item for place, item in sorted(found.items()) if item.is_open}
 
     return tx.found(("failure histories", team_id), read)
@@ -215,21 +230,23 @@ def rank(tx: Tx, patch: StoredOrder, changes: Sequence[PackageChange], looks: Se
     return suspect_ranking.rank(changes, named, proven(tx, patch.team_id, versions, status_update.place(tx, patch)))
 
 
-def record(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str] = ()) -> None:
-    """Record the verdict on a patch that was to install updates; a later one on the same patch replaces it."""
+def record(
+    tx: Tx, patch: StoredOrder, verdict: TargetVerdict, looks: Sequence[str] = (), *, is_present: bool = False
+) -> None:
+    """Record the verdict on a patch that was to install updates; a later one on the same patch replaces it.
+
+    With ``is_present`` the patch still tells how its target is, since all later ones were undone.
+    """
     place = status_update.place(tx, patch)
     status = patch_status_store.find(tx, *place) or Upkeep(*place, patch.team_id)
     stored = of(status)
-    if verdict.level in {"pending", "skipped"} or patch.created_at < stored.placed_at:
+    if verdict.level in {"pending", "skipped"} or (patch.created_at < stored.placed_at and not is_present):
         return
     if verdict.level not in PASSED and step_end.was_prevented(patch_verdict.end_of(tx, patch)):
         return  # that says nothing against the target
     if patch_upgrade.is_upgrade(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
-    if stored.order_id == patch.id and stored.search.tries and verdict.level not in DOWN:
-        return  # clones have shown more since than the patch did
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
-    old = replace(old, search=replace(old.search, tries=None))
     old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
     if verdict.level in PASSED and not old.is_open:
         _put(tx, status, None)
@@ -261,12 +278,31 @@ def release(tx: Tx, team_id: str, version: Version, undone_on: Place | None = No
         _put(tx, status, replace(own, undone=undone, undone_here_only=here_only))
 
 
-def record_tries(tx: Tx, place: Place, search: Search) -> None:
+def acquit(tx: Tx, place: Place, order_id: str) -> None:
+    """Forget the failure of a patch whose symptom has outlasted the rollback, so that its updates are not the cause."""
+    status = patch_status_store.find(tx, *place)
+    own = of(status)
+    if status is not None and own.order_id == order_id and (old := own.before) is not None:
+        _put(tx, status, replace(old, name=own.name, order_id=order_id, placed_at=own.placed_at, before=old))
+
+
+def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
+    """Return whether a failed patch has stopped before updates that are not held, as before an updater."""
+    (report,) = _reports(tx, patch, ())
+    spec, status = patch.request_as(PatchSpec), patch_status_store.find(tx, *status_update.place(tx, patch))
+    names = set(image.pending(tx, status) if spec.update_images else ())
+    names.update(updater.pending(status) if spec.run_updaters else ())
+    names -= {name for name, _ in own.held}
+    return bool(report.failed_packages()) or any(not first_match(name, spec.excluded) for name in names)
+
+
+def record_clones(tx: Tx, place: Place, search: Search) -> None:
     """Record the search of a target as its tries on clones have left it."""
-    if (status := patch_status_store.find(tx, *place)) is not None:
+    if (status := patch_status_store.find(tx, *place)) is not None and (clones := search.clones) is not None:
         own = of(status)
-        earlier = [one for one in own.guilty if not search.tries or one not in search.tries.versions]
-        guilty = [*earlier, *(search.tries.guilty if search.tries else ())]
+        earlier = [one for one in own.guilty if one not in clones.versions]
+        # Until a clone has passed, clones may fail without any update.
+        guilty = [*earlier, *(one for one in search.found if one in clones.versions and clones.passed)]
         on_clone = [one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_clone)]
         _put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
 
@@ -309,27 +345,27 @@ def _after(
         if verdict.level not in PASSED and not verdict.changed:
             return old
         return _after_harmless(tx, old, patch, verdict, changes)
-    new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + 1)
+    is_try = bool(patch.request_as(PatchSpec).follows)  # the search bounds these itself
+    new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + (not is_try))
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
         damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
         new = replace(new, damage=old.damage.adding(damage) if old.damage else damage, in_a_row=old.in_a_row)
     if verdict.level == "unknown" or patch_upgrade.is_upgrade(patch):  # nothing says that an update is at fault
         return new
-    ranking, search = rank(tx, patch, changes, looks), old.search
-    if ranking.is_guess:
-        ranking = rank(tx, patch, search.within(changes), looks)
-    reports = _reports(tx, patch, looks)
-    lost = sorted({change.name for one in reports for change in one.losses()})
-    if ranking.why == BOOT:  # no check could list its losses, and a second failed start is the same failure
-        lost = [BOOT]
-    if old.in_a_row and set(lost) & set(old.lost):
-        earlier = {(change.name, change.version) for change in changes_of(tx, old.order_id)}
-        if earlier.intersection(ranking.likeliest):  # what is suspected now explains the earlier failure too
-            search = search.in_doubt_of(earlier)
-    released = [version for version in old.released if version not in ranking.versions]
-    new = replace(new, harmful_patches=[*old.harmful_patches, patch.id][-MAX_HARMFUL:])
-    return replace(new, lost=lost, units=_units(reports), search=search.after_failure(ranking), released=released)
+    ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
+    if reports[-1].end == StepEnd.LOSS_STAYS:
+        return new
+    is_searched = bool(old.search.pools or old.search.freed)
+    search = replace(old.search, limits=reading.limits(tx, patch, reports, old.search))
+    return replace(
+        new,
+        harmful_patches=[*old.harmful_patches, patch.id][-MAX_HARMFUL:],
+        failed_at_reboot=(is_searched and old.failed_at_reboot) or reading.was_rebooted(patch, reports[-1]),
+        units=list(dict.fromkeys([*_units(reports), *(old.units if is_searched else ())]))[:MAX_UNITS],
+        search=search.after_failure(reading.pool(tx, patch, ranking, changes)),
+        released=[version for version in old.released if version not in ranking.versions],
+    )
 
 
 def _after_harmless(
@@ -349,21 +385,26 @@ def _after_harmless(
     if old.is_hopeless and not verdict.changed:
         return replace(new, damage=None)  # only an installation shows that it bears one
     installed = {(change.name, change.version) for change in changes}
-    return replace(new, in_a_row=0, damage=None, search=old.search.after_success(installed, pending))
+    search = old.search.after_pass(installed, pending, reading.unasked(patch, report, pending))
+    return replace(new, in_a_row=0, damage=None, search=search)
 
 
 def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequence[PackageChange]) -> FailureHistory:
     """Return the history after a patch in which dpkg has failed for some packages, while the services work on."""
-    ranking, (report,) = rank(tx, patch, changes), _reports(tx, patch, ())
-    if ranking.why != INSTALLATION:
+    (report,) = _reports(tx, patch, ())
+    names = {bare_name(one.name) for one in refused(report)}
+    failed = [(one.name, one.version) for one in changes if one.version and bare_name(one.name) in names]
+    if not failed:
         return old
+    installed = {(one.name, one.version) for one in changes}.difference(failed)
+    pending = _pending(tx, patch)
     return replace(
         old,
         broken_at=patch.finished_at or patch.created_at,
         broke_clone=False,
         is_half_installed=report.leaves_half_installed,
-        search=old.search.after_failure(ranking),
-        released=[version for version in old.released if version not in ranking.likeliest],
+        search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
+        released=[version for version in old.released if version not in failed],
     )
 
 
@@ -384,6 +425,8 @@ def _pending(tx: Tx, patch: StoredOrder) -> set[str]:
     status = patch_status_store.find(tx, *status_update.place(tx, patch))
     others = image.pending(tx, status) | updater.pending(status)
     others -= {change.name for change in (*image.changes(tx, patch.id), *_releases(tx, patch.id))}
+    (report,) = _reports(tx, patch, ())
+    others |= {one.name for one in report.left if one.why == "kept_back"}  # the list of pending updates omits these
     return others | {row.name for row in package_store.pending_of(tx, patch.agent_id, patch.target)}
 
 

@@ -1,13 +1,23 @@
 """The words for suspect versions, and for what they are charged with."""
 
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.updater import spelled_out
+
+_CAUSES: dict[Proof, str] = {
+    "guest": "The cause is {}, proven by tries on the guest.",
+    "clone": "The cause is {}, proven on a clone.",
+    "rehearsal": "The update to {} breaks a clone, which has no network.",
+    "installation": "The installation of {} fails.",
+    "suspected": "Suspected of having broken it: {}.",
+    "undecided": "The cause is not known yet, and may be among these: {}.",
+}
 
 
 def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
@@ -17,6 +27,8 @@ def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
         return f"is proven on a clone to have broken {join_names(names)}"
     if proven:
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
+    if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
+        return f"is proven by tries to have broken {join_names(names)}"
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         return f"is suspected of having broken {join_names(names)}"
     return f"was rolled back by an admin on {join_names([item.name for item in broken])}"
@@ -38,9 +50,19 @@ def how_to_release(undone: Sequence[Version], target: str) -> str:
 
 def proof(guilty: Iterable[Version], *, broke_clone: bool) -> str:
     """Return the sentence on the versions that clones have proven guilty; with ``broke_clone`` only a clone broke."""
-    if broke_clone:
-        return f"The update to {describe(guilty)} breaks a clone, which has no network."
-    return f"The cause is {describe(guilty)}, proven on a clone."
+    return cause(guilty, "rehearsal" if broke_clone else "clone")
+
+
+def causes(proofs: Mapping[Version, Proof]) -> Iterator[str]:
+    """Yield a sentence for each kind of proof that these versions have, the surest first."""
+    for how in _CAUSES:
+        if versions := [version for version, its in proofs.items() if its == how]:
+            yield cause(versions, how)
+
+
+def cause(versions: Iterable[Version], how: Proof) -> str:
+    """Return the sentence on how sure it is that these versions have broken a target."""
+    return _CAUSES[how].format(describe(versions))
 
 
 def describe(versions: Iterable[Version]) -> str:

@@ -11,6 +11,7 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -18,7 +19,6 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
-from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
@@ -70,6 +70,8 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     if verdict.breakage is None and spec.follows:
         first = order_store.find(tx, spec.follows)
         proof = held_versions.proof(spec.guilty, broke_clone=bool(first and first.outcome == Outcome.REHEARSAL_FAILED))
+        if not spec.guilty:
+            return [f"This patch is a try of the search that has followed {spec.follows}."]
         return [f"This patch follows {spec.follows}, which had failed.", proof]
     # No package of an upgrade can be held back.
     if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or spec.clone_only:
@@ -95,11 +97,15 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     if own.order_id == patch.id and _has_only_stopped(patch, own):
         found += _after_stop(own, is_scheduled=goes_on(tx, patch))
     elif own.order_id == patch.id:
-        if own.search.tries and own.search.tries.ended:
-            found.append(f"The search on clones has ended early. {own.search.tries.ended}")
+        if own.search.clones and own.search.clones.ended:
+            found.append(f"The search on clones has ended early. {own.search.clones.ended}")
         ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
         others = len(set(ranking.versions) - set(own.search.held))
-        found += [_of_schedule(own, others)] if goes_on(tx, patch) else _by_hand(patch, own, others)
+        terms = reading.terms_of(tx, patch)
+        if terms is None or not terms.continues:
+            found += _by_hand(patch, own, others)
+        else:
+            found.append(_of_schedule(own, others, "try" if terms.tries_on_guest and others else "run"))
     return found
 
 
@@ -119,8 +125,8 @@ def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
 
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
-    parent = order_store.find(tx, patch.parent_id) if patch.parent_id else None
-    return parent is not None and parent.kind == "rollout" and parent.request_as(RolloutTerms).continues
+    terms = reading.terms_of(tx, patch)
+    return terms is not None and terms.continues
 
 
 def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
@@ -159,21 +165,22 @@ def _after_stop(own: FailureHistory, *, is_scheduled: bool) -> list[str]:
     return steps
 
 
-def _of_schedule(own: FailureHistory, others: int) -> str:
+def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
     if own.is_hopeless:
         last = counted(own.in_a_row, "patch was", "patches were")
         return f"Next: the schedule leaves it out, since its last {last} rolled back."
     if own.damage:
         return "Next: the schedule leaves it out until it is repaired."
     if not own.search.held:
-        return "Next: the next run tries again."
+        return "Next: the next run tries again." if step == "run" else "Next: its updates are tried once more."
     if all(is_application(name) for name, _ in own.search.held):
         # Where no newer release can be learnt, nothing but the admin ends the hold.
         held = held_versions.describe(own.search.held)
         rest = f", and installs the {counted(others, 'package')}" if others else ""
-        return f"Next: the next run holds back {held} until a newer release is known{rest}."
+        until = "until a newer release is known, or for two weeks if none can be"
+        return f"Next: the next {step} holds back {held} {until}{rest}."
     rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
-    return f"Next: the next run holds back {held_versions.describe(own.search.held)}{rest}."
+    return f"Next: the next {step} holds back {held_versions.describe(own.search.held)}{rest}."
 
 
 def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainder | None:

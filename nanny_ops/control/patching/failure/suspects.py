@@ -19,12 +19,15 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.control.patching.updater import UNKNOWN_VERSION
+from nanny_ops.control.patching.updater import UNKNOWN_VERSION, is_retry_due
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.updater import as_package, is_application
+
+#: A version that has broken so many targets is held on all, even though some target runs it well.
+WIDESPREAD = 3
 
 
 class Suspects:
@@ -42,7 +45,8 @@ class Suspects:
             for version in history.suspects:
                 self.versions.setdefault(version, []).append(history)
         shared = {version for version, found in self.versions.items() if _counts_for_all(version, found)}
-        self._shared = shared - failure_history.proven(tx, team_id, shared) if shared else shared
+        rare = {one for one in shared if sum(one in own.search.found for own in self.versions[one]) < WIDESPREAD}
+        self._shared = shared - failure_history.proven(tx, team_id, rare) if rare else shared
         #: When a version has last become a suspect for all; an older check may not know that version.
         self.since = max(map(self._found_at, self._shared), default=EPOCH)
 
@@ -58,7 +62,7 @@ class Suspects:
     def on(self, place: Place, versions: Iterable[Version]) -> list[Version]:
         """Return those of the versions that a target leaves."""
         own = self.of(place)
-        held = set(own.held) | self._shared.difference(own.search.pool)  # its own search decides on its pool
+        held = set(own.held) | self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 
     def charge(self, place: Place, version: Version) -> str:
@@ -105,14 +109,15 @@ class Suspects:
         """
         if not any(is_application(name) for name, _ in self.versions):
             return []
-        own = self.on(place, self.of(place).held)
+        history, status = self.of(place), patch_status_store.find(self._tx, *place)
+        own = self.on(place, history.undone if is_retry_due(status, history.broken_at) else history.held)
         found: list[Version] = []
-        for item in application_status.of(patch_status_store.find(self._tx, *place)):
+        for item in application_status.of(status):
             name = as_package(item.updater.name)
             if item.status.state == "pending":
                 found += self.on(place, [(name, item.status.newest)])
                 found += [version for version in own if version == (name, UNKNOWN_VERSION)]
-            elif item.status.may_have_update:
+            elif item.has_work:
                 found += [version for version in own if version[0] == name]
         return found
 

@@ -15,6 +15,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import has_prefix, total_of
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
 from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
+from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
 #: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
@@ -41,9 +42,9 @@ class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
     accepted_missed: int
     #: Of a single canary whose failure is accepted in advance, until it is known whether another may take its place.
     has_spare: bool = False
-    #: Targets that the search on clones has taken over; their failures have used up as much of the error budget.
+    #: Targets that have had tries on clones alone; their failures have used up as much of the error budget.
     searched: int = 0
-    #: Failed targets that cost no budget: their own updater has broken them, which says nothing about other targets.
+    #: Failed targets that cost no budget: they work again, and the cause is held or was their own updater.
     excused: int = 0
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
     recheck: Literal["due", "placed"] | None = None
@@ -107,6 +108,12 @@ class Target:
     def place(self) -> tuple[str, str]:
         """Return scope and target."""
         return self.scope, self.target
+
+    @property
+    def search(self) -> SearchRecord | None:
+        """Return its tries after a failure, which are kept with its verdict."""
+        stored = (self.verdict or {}).get("search")
+        return msgspec.convert(stored, SearchRecord) if stored else None
 
     @property
     def order_id(self) -> str:
@@ -251,6 +258,14 @@ def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
     """Return the targets of the current ring that have a state, in order."""
     values = {"rollout": progress.operation_id, "ring": progress.ring, "state": state}
     return list(map(to_target, tx.connection.execute(_IN_STATE, values).all()))
+
+
+def with_rounds(tx: Tx, progress: Progress) -> list[Target]:
+    """Return the targets of the current ring that have not ended, although a round of theirs has."""
+    columns = rollout_targets.c
+    query = TARGETS.where(_IN_ROLLOUT, columns.ring == progress.ring, columns.state.in_(("pending", "running")))
+    query = query.where(columns.orders["first_patch"].as_string().is_not(None)).order_by(columns.position)
+    return list(map(to_target, tx.connection.execute(query, {"rollout": progress.operation_id}).all()))
 
 
 def save_target(tx: Tx, target: Target) -> None:

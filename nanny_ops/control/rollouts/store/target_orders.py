@@ -5,9 +5,6 @@ from dataclasses import dataclass, fields, replace
 
 from nanny_ops.protocol.rollout import TargetStep
 
-#: What the stored names of the orders in ``first`` begin with.
-_FIRST = "first_"
-
 
 @dataclass(frozen=True, kw_only=True)
 class TargetOrders:
@@ -17,10 +14,9 @@ class TargetOrders:
     last ID.
     """
 
-    #: The orders with which the target had failed, once the search on clones has taken it over.
-    first: "TargetOrders | None" = None
-    #: The patch that followed that search, once it is ordered again, as after a lock or by a retry.
-    second_patch: str = ""
+    #: The orders of each round that has ended, once a try has followed it; stored as ``first_patch``, ``try2_patch``
+    #: and so on. The other fields are those of the present round, and in the end those of the decisive one.
+    rounds: "tuple[TargetOrders, ...]" = ()
     #: The first dry run of the last round that has checked the guests which use the target.
     clients: str = ""
     #: A dry run that had to precede the patch. While it runs, ``patch`` has its ID too.
@@ -42,15 +38,16 @@ class TargetOrders:
         """Read the stored form, such as ``{"first_patch": "patch-1", "patch": "patch-2"}``."""
         if not stored:
             return NO_ORDERS
-        first = {name.removeprefix(_FIRST): key for name, key in stored.items() if name.startswith(_FIRST)}
-        own = {name: stored[name] for name in _NAMES if name in stored}
-        return cls(first=cls.from_stored(first) if first else None, **own)
+        rounds: list[TargetOrders] = []
+        while (prefix := _prefix(len(rounds))) + "patch" in stored:
+            rounds.append(cls(rounds=(), **{name: stored.get(prefix + name, "") for name in _NAMES}))
+        return cls(rounds=tuple(rounds), **{name: stored[name] for name in _NAMES if name in stored})
 
     def to_stored(self) -> dict[str, str]:
         """Return the stored form, which has only the orders that there are."""
-        stored = {}
-        if self.first is not None:
-            stored = {_FIRST + name: key for name, key in self.first.to_stored().items()}
+        stored: dict[str, str] = {}
+        for number, ended in enumerate(self.rounds):
+            stored |= {_prefix(number) + name: key for name, key in ended.to_stored().items()}
         for name in _NAMES:
             if key := getattr(self, name):
                 stored[name] = key
@@ -59,6 +56,10 @@ class TargetOrders:
     def ids(self) -> list[str]:
         """Return the IDs of all these orders."""
         return list(self.to_stored().values())
+
+    def round_of(self, order_id: str) -> "TargetOrders":
+        """Return the orders of the round to which an order belongs."""
+        return next((ended for ended in self.rounds if order_id in ended.ids()), self)
 
     def of_step(self, step: TargetStep) -> str:
         """Return the last order of a step."""
@@ -73,5 +74,9 @@ class TargetOrders:
         return replace(self, probe=order_id)
 
 
+def _prefix(number: int) -> str:
+    return f"try{number + 1}_" if number else "first_"
+
+
 NO_ORDERS = TargetOrders()
-_NAMES = tuple(field.name for field in fields(TargetOrders) if field.name != "first")
+_NAMES = tuple(field.name for field in fields(TargetOrders) if field.name != "rounds")

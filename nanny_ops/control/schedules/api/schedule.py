@@ -73,8 +73,8 @@ FEED: dict[int | str, dict[str, Any]] = {
     200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
 }
 NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
-#: Since 0.4.0 these keep their values for every client that leaves them out.
-KEPT_TERMS = frozenset({"halt_on", "after_failure", "recheck_minutes"})
+#: These keep their values for every client that leaves them out.
+KEPT_TERMS = frozenset({"halt_on", "after_failure", "recheck_minutes", "max_rollbacks", "undo_losses"})
 KEPT_OPTIONS = frozenset({"keep_backups"})
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]
@@ -208,7 +208,8 @@ async def replace_schedule(
 
     `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
 
-    `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure` and `recheck_minutes`, unless
+    `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure`, `recheck_minutes`,
+    `max_rollbacks` and `policy.undo_losses`, unless
     ``careful`` is true and gives the schedule other careful defaults that it lacked. So does a field that is newer
     than the client; for a program that names no release, that is each field since 0.5.0, such as `policy.run_updaters`.
     """

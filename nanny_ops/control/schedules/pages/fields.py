@@ -44,6 +44,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     values = {field.name: old[field.name] for field in fields(ScheduleRequest) if field.name != "window"}
     values |= {name: text(sent, name, str(old[name])) for name in ("name", "team_id", "reboot", "approvers")}
     values |= {name: text(sent, name, str(old[name])) for name in ("versions", "min_age_hours", "after_failure")}
+    values["max_rollbacks"] = text(sent, "max_rollbacks", str(base.max_rollbacks))
     of_tested = ("if_gone", "if_untested")
     values |= {name: text(sent, name, old[name]) for name in of_tested}
     if values["versions"] != "tested":
@@ -61,6 +62,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     restarts = "true" if base.policy.restart_services else ""
     policy["restart_services"] = text(sent, "restart_services", restarts) == "true"
     policy["restart_except"] = _words(sent, "restart_except", base.policy.restart_except) * policy["restart_services"]
+    policy["undo_losses"] = text(sent, "undo_losses", "true" if base.policy.undo_losses else "") == "true"
     policy["update_images"] = text(sent, "update_images", "true" if base.policy.update_images else "") == "true"
     accepted = _words(sent, "accept_outside_data", base.policy.accept_outside_data)
     policy["run_updaters"] = text(sent, "run_updaters", "true" if base.policy.run_updaters else "") == "true"

@@ -9,7 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching.failure import hold_proposal
-from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.schedules import preview as schedule_preview
 from nanny_ops.control.schedules import schedule_service
@@ -226,6 +226,7 @@ def test_a_stored_schedule_waits_until_the_command_of_its_preview_is_run(fleet: 
     changed = schedule_request(**careful.completed(asdict(fleet.show())))
     fleet.call(schedule_service.change, "web", changed)
     assert changed.reboot == "never"
+    assert (changed.max_rollbacks, changed.policy.undo_losses) == (8, True)
     assert "--careful" not in described(fleet)
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)

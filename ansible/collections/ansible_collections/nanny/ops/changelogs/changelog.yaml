@@ -192,5 +192,6 @@ releases:
     changes:
       minor_changes:
       - order, rollout, schedule - new option ``undo_losses``.
+      - rollout, schedule - new option ``max_rollbacks``.
       release_summary: The collection of nanny-ops 0.6.0.
     release_date: '2026-12-31'

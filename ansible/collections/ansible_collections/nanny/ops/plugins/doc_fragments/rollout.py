@@ -150,6 +150,11 @@ options:
         the next run of a schedule replaces a rollout that failures have halted.
     type: str
     choices: [wait, continue]
+  max_rollbacks:
+    description:
+      - With O(after_failure=continue) and more than V(1), the same run goes on after a rollback. It tries parts of the
+        guest's updates until only the guilty one is left, and rolls the guest back at most so often.
+    type: int
   min_age_hours:
     description: Hours since a check first saw a version until it is installed; fixes of exploited CVEs do not wait.
     type: int

@@ -82,6 +82,7 @@ ROLLOUT_TERMS = (
     "min_age_hours",
     "after_failure",
     "recheck_minutes",
+    "max_rollbacks",
     "halt_on",
 )
 SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_TERMS)

@@ -39,6 +39,7 @@ ROLLOUT_SPEC = {
     "min_age_hours": NUMBER,
     "after_failure": {"type": "str", "choices": ["wait", "continue"]},
     "recheck_minutes": NUMBER,
+    "max_rollbacks": NUMBER,
     "halt_on": {"type": "str", "choices": ["outcome", "verdict"]},
 }
 

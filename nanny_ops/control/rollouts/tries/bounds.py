@@ -1,0 +1,115 @@
+"""Whether a target gets another try in this run. Each one costs time, and a failed one downtime and writes."""
+
+from datetime import timedelta
+
+from nanny_ops.control.agents.capability import supports
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import estimate
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.search.state import Search
+from nanny_ops.control.rollouts import after_failure, verification, window
+from nanny_ops.control.rollouts.state import ACTIVE, Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.tries import progress
+from nanny_ops.protocol.agents.feature import UNDO_LOSSES
+from nanny_ops.protocol.search import MAX_DOWNTIME_MINUTES, SearchRecord
+
+#: The time that a try on a clone is given at least; the guest's earlier patches say little about two boots of a clone.
+CLONE = timedelta(seconds=estimate.DEFAULT_PATCH["apply"])
+#: What a failure adds to a patch: the wait for a service that does not come, the rollback, and the check after it.
+FAILURE = timedelta(minutes=10)
+#: Rounds of one guest in one run; each restarts services, even if it passes.
+MAX_ROUNDS = 20
+#: Rollbacks in one run of a guest that takes data from outside.
+MAX_ROLLBACKS_WITH_INTAKE = 3
+
+
+def needs(run: Run, target: Target) -> timedelta:
+    """Return the time for a target's next patch; for a try, that includes its failure and its rollback."""
+    usual = timedelta(seconds=target.patch_seconds + target.reboot_seconds)
+    if progress.is_on_clone(run, target):
+        return max(usual, CLONE)
+    if not run.request.tries_on_guest:
+        return usual
+    if not progress.is_open(target) and not after_failure.suspects_of(run).of(target.place).search.has_next_try:
+        return usual
+    longest = max((one.seconds for one in progress.record_of(target).tries if not one.on_clone), default=0)
+    return max(usual + FAILURE, timedelta(seconds=longest * estimate.MARGIN))
+
+
+def stop(run: Run, target: Target) -> str:
+    """Return the code of ``STOPS`` for which a target between two tries gets no further one; empty if it gets one."""
+    own, record = progress.history(run, target), progress.record_of(target)
+    search = own.search
+    if not search.for_clone:
+        if not _has_work(run, target, own):
+            return _without_work(search)
+        if found := _on_guest(run, target, search, record):
+            return found
+    if own.is_hopeless:
+        return "given_up"
+    if run.progress.state not in ACTIVE or run.ring.skipped:
+        return "stopped"
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
+    return "window" if current is None or run.now + needs(run, target) >= current.end else ""
+
+
+def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:
+    """Return whether another patch of the guest could install anything."""
+    last = progress.record_of(target).try_of(target.orders.rounds[-1].patch)
+    patch = order_store.find(run.tx, last.order_id) if last else None
+    if last is None or patch is None:
+        return False
+    if last.result == "loss_stays" or (own.search.clones and own.search.clones.passed):
+        return True
+    if (
+        last.result == "failed"
+        and not failure_history.rank(run.tx, patch, failure_history.tried(run.tx, patch)).versions
+    ):
+        return len(target.orders.rounds) == 1 and last.updates > 0  # no update is at fault, so they get one more try
+    if own.before is not None and own.search == own.before.search:  # the same try would follow
+        return False
+    return own.search.has_next_try or (last.result != "passed" and failure_history.has_unreached(run.tx, patch, own))
+
+
+def _without_work(search: Search) -> str:
+    if not search.pools:
+        return "done"
+    if not search.has_given_up:
+        return "obstacle"
+    return "given_up" if search.failures >= search.limits.max_failures else "intake"
+
+
+def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) -> str:
+    if not run.request.tries_on_guest:  # it gets only what a clone has passed with
+        return "" if search.is_on_clones else "no_clone"
+    if search.trial and not has_way_back(run, target) and not run.request.policy.rehearse:
+        return "no_snapshot"
+    rounds = len(target.orders.rounds)
+    is_blind = search.trial is not None and search.trial.is_blind
+    if search.limits.has_intake and (record.rollbacks >= MAX_ROLLBACKS_WITH_INTAKE or (is_blind and rounds > 1)):
+        return "intake"
+    if is_blind and not _looks_for_intake(run, record):
+        return "intake"
+    # A blind try leaves room for the one that installs what its failure would free.
+    if record.rollbacks + (2 if is_blind else 1) > run.request.max_rollbacks:
+        return "rollbacks"
+    failed_for = sum(one.seconds for one in record.tries if one.is_rolled_back)
+    if search.trial and rounds > 1 and failed_for >= MAX_DOWNTIME_MINUTES * 60:
+        return "downtime"
+    return "tries" if rounds >= MAX_ROUNDS else ""
+
+
+def has_way_back(run: Run, target: Target) -> bool:
+    """Return whether a round of this run has had a snapshot, to which the terms allow a rollback."""
+    reports = (verification.report_of(run, one.patch) for one in target.orders.rounds)
+    has_snapshot = any(report.protection and report.protection.kind == "snapshot" for report in reports)
+    return has_snapshot and run.request.policy.rollback == "auto"
+
+
+def _looks_for_intake(run: Run, record: SearchRecord) -> bool:
+    patch = order_store.find(run.tx, record.tries[0].order_id)
+    agent = agent_store.find(run.tx, patch.agent_id) if patch else None
+    return agent is not None and supports(agent, UNDO_LOSSES)

@@ -1,0 +1,166 @@
+"""From one try to the next: take a target back to its patch after a round, and end it as its tries have left it.
+
+The functions return changed copies of a target, which ``transition`` writes.
+"""
+
+from dataclasses import replace
+
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.search.pool import Version
+from nanny_ops.control.rollouts import target_end, verification, version_limit
+from nanny_ops.control.rollouts import verdict as rollout_verdict
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.control.rollouts.tries import clones, others, progress, snapshots
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.search import STOPS, HeldVersion, Proof, SearchRecord, Try, TryResult
+from nanny_ops.protocol.text.clock import age_seconds
+from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
+
+
+def after_round(run: Run, target: Target) -> Target:
+    """Return a target whose steps have just ended: unchanged without tries, ready for the next one, or at their end."""
+    record = progress.record_of(target)
+    patch = order_store.find(run.tx, target.orders.patch) if run.request.continues else None
+    if patch is None or record.try_of(patch.id) or run.ring.baked:
+        return target
+    verdict = rollout_verdict.of(target)
+    result = _result(run, target, verdict)
+    if result == "loss_stays":
+        failure_history.acquit(run.tx, target.place, patch.id)
+    if not record.tries and not _begins(run, target, patch, result):
+        return target
+    run.suspects = None
+    if verdict.breakage and (not record.symptom or result == "loss_stays"):
+        record = replace(record, symptom=replace(verdict.breakage, package="").lines())
+    record = replace(record, tries=[*record.tries, _as_try(run, target, patch, result)], stop="", detail="")
+    if not _may_go_on(run, target, record):
+        return _with_end(run, progress.with_record(target, record), "obstacle", "")
+    if result == "failed" and len(record.tries) > 1 and not any(one.on_clone for one in record.tries):
+        clones.begin(run, target, patch)  # the round may be the first without an application
+    orders = TargetOrders(rounds=(*target.orders.rounds, replace(target.orders, rounds=())))
+    again = replace(target, state="pending", step="patch", outcome=None, reason="", orders=orders)
+    return progress.with_record(again, record)
+
+
+def close(run: Run, target: Target, stop: str, detail: str) -> Target:
+    """Return a target between two tries as ended, with the orders of the round that tells how it is now."""
+    clones.end(run, target, detail or STOPS[stop] or "No other update can be installed without the suspect.")
+    rounds = target.orders.rounds
+    decisive = _decisive(progress.record_of(target), rounds)
+    orders = next(one for one in rounds if one.patch == decisive.order_id)
+    target = replace(target, orders=replace(orders, rounds=rounds[:-1] if orders is rounds[-1] else rounds))
+    target = _with_end(run, replace(target, waiting_since=None, awaited_lock=None), stop, detail)
+    if not run.request.tries_on_guest and len(rounds) == 1:
+        run.ring.searched -= 1  # its failure is in the ring's count again
+    if decisive.result == "passed" and (patch := order_store.find(run.tx, orders.patch)):
+        step, reason = ("probe", "") if orders.reboot or orders.probe else ("patch", patch.reason)
+        return replace(target, state="succeeded", step=step, outcome=patch.outcome, reason=reason)
+    target = replace(target, state="failed", step="probe" if orders.rollback_check else "patch")
+    failure = _ending(run, target)
+    return replace(target, outcome=failure.outcome, reason=failure.reason)
+
+
+def after_end(run: Run, target: Target) -> None:
+    """Do what follows the end of a target, once that is written."""
+    others.account(run, target)
+    if not target.orders.rounds or run.ring.baked or rollout_verdict.of(target).level in DOWN:
+        return
+    snapshots.thin_out(run, target)
+    if target.state == "succeeded" and (patch := order_store.find(run.tx, target.orders.patch)):
+        version_limit.record(run, target, patch)  # a later round may have passed its patch, and failed at its reboot
+        run.tested = None
+
+
+def _begins(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> bool:
+    """Return whether tries follow the ordinary patch of a target."""
+    if not run.request.tries_on_guest:
+        has_clones = result == "failed" and others.may_put_off_halt(run) and clones.begin(run, target, patch)
+        run.ring.searched += has_clones
+        return has_clones
+    if result == "passed":  # an earlier run may have left a search
+        return progress.history(run, target).search.has_next_try
+    if result == "failed":
+        clones.begin(run, target, patch)
+    return result != "inconclusive"
+
+
+def _may_go_on(run: Run, target: Target, record: SearchRecord) -> bool:
+    """Return whether the last round has left its guest in a known state, on which another can build."""
+    last = record.tries[-1]
+    if last.result == "loss_stays":
+        return sum(one.result == "loss_stays" for one in record.tries) == 1
+    if last.result == "passed":
+        lacks_reboot = run.request.reboot != "never" and rollout_verdict.of(target).reason("reboot_required")
+        return target.state == "succeeded" and not (last.updates and lacks_reboot)
+    return last.result != "inconclusive"
+
+
+def _result(run: Run, target: Target, verdict: TargetVerdict) -> TryResult:
+    if verdict.level in PASSED:
+        return "passed"
+    if target.state != "failed":
+        return "inconclusive"
+    end = _ending(run, target).end
+    if end is StepEnd.LOSS_STAYS:
+        return "loss_stays"
+    if verdict.level in DOWN:
+        return "inconclusive"
+    if end is StepEnd.INSTALLATION_REPAIRED:
+        return "repaired"
+    return "failed" if verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED) else "inconclusive"
+
+
+def _ending(run: Run, target: Target) -> target_end.Ending:
+    """Return the end of a failed round: that of the check after its ordered rollback, or else of its patch."""
+    check = target.orders.rollback_check
+    last = order_store.find(run.tx, check or target.orders.patch)
+    if last is None:
+        return target_end.Ending(StepEnd.FAILED, Outcome.UNKNOWN, "Its order is gone.")
+    return target_end.of(run, replace(target, step="probe" if check else "patch"), last)
+
+
+def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> Try:
+    refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if result == "repaired"}
+    changes = failure_history.tried(run.tx, patch) if patch.spec.mode == "apply" else []
+    ended_at = max(verification.ended_at(run, key) for key in replace(target.orders, rounds=()).ids())
+    return Try(
+        order_id=patch.id,
+        result=result,
+        on_clone=patch.outcome == Outcome.REHEARSAL_FAILED,
+        updates=sum(one.name not in refused for one in changes),
+        seconds=age_seconds(patch.started_at or ended_at, ended_at),
+        discarded_seconds=rollout_verdict.of(target).discarded_seconds,
+    )
+
+
+def _decisive(record: SearchRecord, rounds: tuple[TargetOrders, ...]) -> Try:
+    """Return the last round that has installed something; the later ones were undone, or have changed nothing."""
+    ended = [done for one in rounds if (done := record.try_of(one.patch))]
+    if installing := [one for one in ended if one.result == "passed" and one.updates]:
+        return installing[-1]
+    failed = [one for one in ended if one.result == "failed"]
+    return failed[-1] if failed and not record.kept else ended[-1]
+
+
+def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
+    record, own = progress.record_of(target), progress.history(run, target)
+    reports = [verification.report_of(run, one.order_id) for one in record.tries]
+    refused = {(one.name, one.version) for report in reports for one in report.failed_packages()}
+    patches = order_store.get_many(run.tx, [one.order_id for one in record.tries]).values()
+    tried = {(one.name, one.version) for patch in patches for one in failure_history.tried(run.tx, patch)}
+    versions = [*own.search.blamed, *own.search.pool]
+    if record.tries[0].result != "passed":  # what earlier runs have held has no part in this failure
+        versions = [version for version in versions if version in tried]
+    held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
+    snapshot = verification.report_of(run, record.kept[0].order_id).snapshot_name() if record.kept else ""
+    return progress.with_record(target, replace(record, stop=stop, detail=detail, held=held, snapshot=snapshot or ""))
+
+
+def _proof(own: FailureHistory, version: Version, refused: set[Version]) -> Proof:
+    return "installation" if version in own.search.found and version in refused else own.proof_of(version)

@@ -1,0 +1,95 @@
+"""The tries that a run has made on one target after a failure, and what they have left held."""
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+#: ``failed``: it broke the clone, or the guest was rolled back. ``repaired``: dpkg refused a package, and the others
+#: are installed. ``loss_stays``: the rollback did not end the symptom. ``inconclusive``: any other end.
+TryResult = Literal["passed", "failed", "repaired", "loss_stays", "inconclusive"]
+#: Why a version is held: tries on the ``guest`` or on a ``clone`` have proven it guilty, it breaks a ``rehearsal``, its
+#: ``installation`` fails, the evidence has ``suspected`` it, or the search has left it ``undecided``.
+Proof = Literal["guest", "clone", "rehearsal", "installation", "suspected", "undecided"]
+#: The time of the failed tries of one guest in one run, after which no suspect is tried any more.
+MAX_DOWNTIME_MINUTES = 60
+#: Why the tries of a run have ended, with the sentence for each code.
+STOPS = {
+    "done": "",
+    "window": "The window had no time left.",
+    "rollbacks": "A further try could have cost more rollbacks than a run allows.",
+    "downtime": "Its failed tries have used up the time that a run allows.",
+    "tries": "It has had all the tries that a run allows.",
+    "intake": "A rollback may cost it data, so it gets no try that is likely to fail.",
+    "given_up": "The search has cost too many rollbacks, and has ended.",
+    "no_snapshot": "A further try could not be rolled back.",
+    "no_clone": "Clones have not found the cause, and its terms allow no try on the guest.",
+    "stopped": "Its rollout was stopped.",
+    "obstacle": "A further try was not possible.",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Try:
+    """A patch of a guest or of its clone, with the reboot, the checks and the rollback that belong to it."""
+
+    order_id: str
+    result: TryResult
+    on_clone: bool = False
+    #: The number of packages, images and applications that it has changed.
+    updates: int = 0
+    seconds: int = 0
+    #: From its snapshot to its rollback; null without a rollback, or if that time is unknown.
+    discarded_seconds: int | None = None
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Return whether it has cost the guest a rollback."""
+        return not self.on_clone and self.result in {"failed", "loss_stays"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class HeldVersion:
+    """A version that the tries have left uninstalled."""
+
+    name: str
+    version: str
+    proof: Proof
+
+
+@dataclass(frozen=True, kw_only=True)
+class SearchRecord:
+    """The tries of a target in one run; the first is its ordinary patch."""
+
+    tries: list[Try] = field(default_factory=list)
+    #: Why they have ended, such as ``done`` or ``window``, and the words of an obstacle; empty while they go on.
+    stop: str = ""
+    detail: str = ""
+    held: list[HeldVersion] = field(default_factory=list)
+    #: What the first failure has broken, or the loss that has stayed after a rollback, as sentences.
+    symptom: list[str] = field(default_factory=list)
+    #: The snapshot that leads back to the packages from before the run; empty if nothing was installed.
+    snapshot: str = ""
+
+    @property
+    def kept(self) -> list[Try]:
+        """Return the tries whose updates the guest has now."""
+        return [one for one in self.tries if one.updates and not one.on_clone and one.result in {"passed", "repaired"}]
+
+    @property
+    def installed(self) -> int:
+        """Return the number of updates that the guest has got."""
+        return sum(one.updates for one in self.kept)
+
+    @property
+    def rollbacks(self) -> int:
+        """Return how often the guest was rolled back."""
+        return sum(one.is_rolled_back for one in self.tries)
+
+    @property
+    def discarded_seconds(self) -> int | None:
+        """Return the time whose writes all its rollbacks have discarded; None without any, or if one is unknown."""
+        known = [one.discarded_seconds for one in self.tries if one.discarded_seconds is not None]
+        return sum(known) if known and len(known) >= self.rollbacks else None
+
+    def try_of(self, order_id: str) -> Try | None:
+        """Return the try of a patch, if that has ended."""
+        return next((one for one in self.tries if one.order_id == order_id), None)
