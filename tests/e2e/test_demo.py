@@ -4,6 +4,7 @@ With NANNY_GOLDEN=write the files in tests/golden/cli are written instead of com
 """
 
 import contextlib
+import json
 import os
 import re
 import select
@@ -138,9 +139,10 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
 
 
 def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_commands(demo: Demo) -> None:
-    """Each step begins with what the one before has left; the first four change nothing."""
+    """Each step begins with what the one before has left; the first five change nothing."""
     the_story_has_two_screens_with_the_login_first(demo)
     the_everyday_commands_print_what_is_kept(demo)
+    both_guests_that_were_rolled_back_have_their_security_fix(demo)
     the_night_has_closed_a_cve_by_restarting_its_service(demo)
     the_printed_line_enters_db1_where_the_shop_answers_on_loopback(demo)
     each_command_of_the_readme_has_something_to_show(demo)
@@ -152,10 +154,10 @@ def assert_the_story(shown: str) -> None:
     assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
-    for told in ("SIMULATED", "2 rolled back", "3 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
+    for told in ("SIMULATED", "2 rolled back", "5 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
-    assert "holds back demo-shop 2.0-1" in words, shown
-    assert re.search(r"holds back \D*demo-notes 1\.1\.0", words), shown
+    assert "demo-shop 2.0-1" in words, shown
+    assert "demo-notes 1.1.0" in words, shown
 
 
 def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:
@@ -188,6 +190,13 @@ def call_until_it_prints(demo: Demo, line: str, expected: str) -> Printed:
     with contextlib.suppress(AssertionError):  # the caller's comparison shows what differs
         until(prints_it, pause=5)
     return calls[-1]
+
+
+def both_guests_that_were_rolled_back_have_their_security_fix(demo: Demo) -> None:
+    for name in ("web1", "db1"):
+        patch = json.loads(demo.call(f"patch show {name} --json").stdout)
+        assert patch["outcome"] == "ok"
+        assert "nanny-demo-tls" in [change["name"] for change in patch["package_list"]]
 
 
 def the_night_has_closed_a_cve_by_restarting_its_service(demo: Demo) -> None:

@@ -1,4 +1,4 @@
-"""Play two runs of a careful schedule on a WordPress, and write what its admin and its readers see.
+"""Play a run of a careful schedule on a WordPress, and write what its admin and its readers see.
 
 ``python -m tests.machines.wordpress_nights HOME`` runs in the namespaces of ``benchmarks._verdicts.site.run_apart``.
 The guest is offered Debian's updates, twenty small ones, and a WordPress that breaks the blog. The node runs no own
@@ -43,6 +43,7 @@ def night(opened: Site, guest: Guest, mailbox: Mailbox) -> dict[str, Any]:
         "mails": mails(mailbox),
         "target": target,
         "report": answer(opened, "patch", "show", target["order_id"])["report"],
+        "first": answer(opened, "patch", "show", target["verdict"]["search"]["tries"][0]["order_id"]),
         "serves": guest.does(f"within {READY} works"),
         "updated": [name for name, version in versions(guest).items() if version != before[name]],
         "pending": guest.pending(),
@@ -72,7 +73,7 @@ def main(home: Path) -> None:
         opened.command("notification", "add", "me", *mail).check_returncode()
         day = f"{datetime.now(UTC) + timedelta(days=3):%a}".lower()  # its own window must not open meanwhile
         opened.command("schedule", "add", "weekly", day, "02:00", "--vmid", str(guest.vmid)).check_returncode()
-        nights = [night(opened, guest, mailbox) for _ in range(2)]
+        nights = [night(opened, guest, mailbox)]
         (home / "nights.json").write_text(json.dumps(nights, indent=2))
 
 

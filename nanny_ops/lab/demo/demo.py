@@ -1,4 +1,4 @@
-"""``./run demo``: a schedule rolls two guests back, holds their suspects, and patches the rest.
+"""``./run demo``: a schedule rolls two guests back, and installs all but the two guilty updates.
 
 Everything it starts and writes is gone when it ends, also after Ctrl-C.
 """

@@ -1,4 +1,4 @@
-"""The demo's story, one run of a schedule: two guests are rolled back, their suspects held, and the rest patched."""
+"""The demo's story, one run of a schedule: two guests are rolled back, and then get all but the guilty update."""
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.demo import demo_applications, demo_compose, demo_cve, demo_guests, demo_shop
@@ -46,12 +46,15 @@ def _has_ended(stage: Stage) -> bool:
 def _check(stage: Stage, lab: Lab) -> None:
     rollout_id = stage.items(f"/api/schedules/{SCHEDULE}/runs")[-1]["rollout_id"]
     targets = stage.items(f"/api/rollouts/{rollout_id}/targets")
-    outcomes = {target["name"]: target["outcome"] for target in targets}
+    by_name = {target["name"]: target for target in targets}
     for guest in lab.cluster.list_guests():
         if guest.vmid == CACHE:
             continue
-        expected = "rolled_back" if guest.vmid in (WEB, DB) else "ok"
-        if (outcome := outcomes.get(guest.name)) != expected:
-            raise MachineError(f"The patch of {guest.name} should have ended as {expected}, not as {outcome}.")
+        target = by_name.get(guest.name, {})
+        if (outcome := target.get("outcome")) != "ok":
+            raise MachineError(f"The patch of {guest.name} should have ended as ok, not as {outcome}.")
+        search = target["verdict"]["search"] or {"held": []}
+        if len(search["held"]) != (1 if guest.vmid in (WEB, DB) else 0):
+            raise MachineError(f"Only a guilty update should be held on {guest.name}, not {search['held']}.")
     if not demo_applications.is_as_told(lab):
         raise MachineError("One application should have been updated, and the other brought back with its data.")

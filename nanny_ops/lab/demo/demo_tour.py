@@ -4,9 +4,13 @@ from nanny_ops.lab.demo import demo_guests, demo_release, demo_shop
 from nanny_ops.lab.demo.demo_guests import DB, WEB
 from nanny_ops.lab.demo.demo_night import SCHEDULE
 from nanny_ops.lab.demo.stage import Stage, allow_rehearsals
+from nanny_ops.lab.guests.simulated import Package
+from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
 
 FILL = "mkdir /srv/data && mount -t tmpfs -o size=32m data /srv/data && head -c 32M /dev/zero > /srv/data/app.log"
+#: An update that appears after the night, so that a patch by hand has something to install.
+LATER = Deb("demo-fonts", "1.1-1", {})
 #: Characters before the comment of a suggestion; a longer command pushes only its own comment aside.
 COMMAND_WIDTH = 25
 #: With prices, the assistant can say what a patch costs.
@@ -22,16 +26,20 @@ def prepare(stage: Stage, lab: Lab) -> None:
     if lab.real_vmids():
         demo_release.check(stage, lab)
         demo_guests.run_in(lab, WEB, FILL)
+        demo_guests.install(lab, WEB, Deb(LATER.name, "1.0-1", {}), LATER)
+    else:
+        guest = lab.power.simulated(WEB)
+        guest.write_packages([*guest.packages(), Package(LATER.name, "1.0-1", LATER.version)])
 
 
 def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
         "status": "what needs attention; the nodes are this machine, and stay unchecked",
-        "hold list": "the two suspects, which every patch now leaves out",
-        f"schedule run {SCHEDULE} --watch": "web1 and db1 get their other updates; the suspects stay held",
+        "hold list": "the two guilty updates, which every patch now leaves out",
+        f"schedule run {SCHEDULE} --watch": "runs the night again; the guilty updates stay held",
         f"hold remove {demo_shop.NEW.name}": "releases the suspect; first empty /etc/demo-shop.conf in db1",
-        f"patch {WEB} --yes": "patches the packages of web1, and leaves its application",
+        f"patch {WEB} --yes": "installs an update that has appeared since the night",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",
     }

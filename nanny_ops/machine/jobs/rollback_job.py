@@ -25,7 +25,7 @@ from nanny_ops.machine.interface.verbs import JobResult, ProxmoxAccess, Rollback
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
 from nanny_ops.machine.procedure import access
-from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, may_pass
+from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, PoolShort, may_pass
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.outside_state import guard
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
@@ -138,7 +138,9 @@ class RollbackRun:
         except ProxmoxError as error:
             if isinstance(error, ProxmoxGone):
                 steps.pve.find()  # says where it has moved to
-            raise StepFailed(_refusal(error), f"{error.message} {UNCHANGED}") from error
+            raise StepFailed(
+                _refusal(error, is_unattended=self.job.guards_state), f"{error.message} {UNCHANGED}"
+            ) from error
 
     def _check_outside_state(self, steps: GuestRollback) -> None:
         if not self.job.guards_state:
@@ -213,9 +215,9 @@ class RollbackRun:
         return outcome, f"{reason} It is running{where}."
 
 
-def _refusal(error: ProxmoxError) -> Outcome:
+def _refusal(error: ProxmoxError, *, is_unattended: bool) -> Outcome:
     """Return the outcome of a rollback that its check has prevented; a rollout repeats one that is ``blocked``."""
-    if may_pass(error):
+    if may_pass(error) and (is_unattended or not isinstance(error, PoolShort)):  # a person has to make room
         return Outcome.BLOCKED
     if isinstance(error, SnapshotInTheWay | RollbackUnsafe):
         return Outcome.REFUSED

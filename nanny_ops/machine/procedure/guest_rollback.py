@@ -61,14 +61,19 @@ _LASTING = (
 )
 
 
+class PoolShort(RollbackUnsafe):
+    """A thin pool has too little room for a rollback; it may get more, as when a backup removes its snapshot."""
+
+
 def may_pass(error: ProxmoxError) -> bool:
     """Return whether an obstacle may go away by itself, so that another attempt is safe and may succeed.
 
-    Such are a lock of another task, lost quorum, HA at work, and a storage or an API that does not answer.
+    Such are a lock of another task, lost quorum, HA at work, a short thin pool, and a storage or an API that does not
+    answer.
     """
     if task.has_ended(error):
         return isinstance(error, GuestLocked | NoQuorum)
-    return not isinstance(error, _LASTING)
+    return isinstance(error, PoolShort) or not isinstance(error, _LASTING)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -195,7 +200,7 @@ class GuestRollback:
         if status.get("status") == "stopped" and (advice := thin_pool.lost_volume_advice(api, guest, self.name)):
             raise RollbackUnsafe(f"A rollback needs all volumes of the {guest}. {advice}")
         if obstacle := thin_pool.rollback_obstacle(api, guest):
-            raise RollbackUnsafe(obstacle)
+            raise PoolShort(obstacle)
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)

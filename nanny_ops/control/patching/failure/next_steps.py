@@ -9,6 +9,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.search import reading
@@ -68,11 +69,7 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     found: list[str] = []
     spec = patch.request_as(PatchSpec)
     if verdict.breakage is None and spec.follows:
-        first = order_store.find(tx, spec.follows)
-        proof = held_versions.proof(spec.guilty, broke_clone=bool(first and first.outcome == Outcome.REHEARSAL_FAILED))
-        if not spec.guilty:
-            return [f"This patch is a try of the search that has followed {spec.follows}."]
-        return [f"This patch follows {spec.follows}, which had failed.", proof]
+        return _of_try(tx, patch, spec)
     # No package of an upgrade can be held back.
     if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or spec.clone_only:
         return found
@@ -86,6 +83,19 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
             found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
     return [*found, *_overwritten(tx, patch)]
+
+
+def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
+    """Return the failure that a try has followed, and its cause; a guest's last patch is often such a try."""
+    first = order_store.find(tx, spec.follows)
+    breakage = without_suspect(patch_verdict.of(first)).breakage if first else None
+    lines = [f"This patch is a try after {spec.follows}.", *(breakage.lines() if breakage else ())]
+    if spec.guilty:
+        broke_clone = first is not None and first.outcome == Outcome.REHEARSAL_FAILED
+        return [*lines, held_versions.proof(spec.guilty, broke_clone=broke_clone)]
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    tried = [(one.name, one.version) for one in failure_history.tried(tx, first)] if first else []
+    return [*lines, *held_versions.causes({one: own.proof_of(one) for one in tried if one in own.search.blamed})]
 
 
 def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:

@@ -12,6 +12,7 @@ from nanny_ops.machine.procedure import probe, protection, rollback
 from nanny_ops.machine.procedure.applications.update import RECREATE
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.proxmox import thin_pool
 from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -46,6 +47,14 @@ def test_a_lock_is_waited_out(tmp_path: Path) -> None:
     play.node.before = busy
     assert "as healthy as before" in rollback.roll_back(context)
     assert (play.node.disk, play.node.running) == ({"app": "1"}, True)
+
+
+def test_a_short_thin_pool_is_waited_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    play = Play(tmp_path, PLAN)
+    context = prepared(play)
+    monkeypatch.setattr(thin_pool, "rollback_obstacle", lambda *_: "It is short." if sum(play.time.slept) < 300 else "")
+    assert "as healthy as before" in rollback.roll_back(context)
+    assert sum(play.time.slept) >= 300
 
 
 def test_an_api_that_is_away_for_a_moment_is_waited_for(tmp_path: Path) -> None:
