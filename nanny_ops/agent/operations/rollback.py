@@ -30,6 +30,7 @@ class Rollback(JobOperation[OrderRecord]):
             timeout_seconds=record.timeout_seconds,
             start=record.spec.get("start") is True,
             guards_state=record.spec.get("guards_state") is True,
+            is_unattended=record.spec.get("is_urgent") is True,
         )
 
     def result(self, order: Order, finding: Finding) -> OrderResult:

@@ -318,6 +318,8 @@ class RollbackJob:
     start: bool = False
     #: Whether to refuse if the state outside the snapshot has changed, since no person has decided on this rollback.
     guards_state: bool = False
+    #: Whether a rollout has ordered it, and orders it again if it is blocked.
+    is_unattended: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

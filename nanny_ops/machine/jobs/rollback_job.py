@@ -139,7 +139,7 @@ class RollbackRun:
             if isinstance(error, ProxmoxGone):
                 steps.pve.find()  # says where it has moved to
             raise StepFailed(
-                _refusal(error, is_unattended=self.job.guards_state), f"{error.message} {UNCHANGED}"
+                _refusal(error, is_unattended=self.job.is_unattended), f"{error.message} {UNCHANGED}"
             ) from error
 
     def _check_outside_state(self, steps: GuestRollback) -> None:

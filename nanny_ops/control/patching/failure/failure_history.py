@@ -25,7 +25,7 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.failure.search import stored as stored_search
-from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.options import UNIT
@@ -296,10 +296,10 @@ def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
     return bool(report.failed_packages()) or any(not first_match(name, spec.excluded) for name in names)
 
 
-def record_clones(tx: Tx, place: Place, search: Search) -> None:
+def record_tries(tx: Tx, place: Place, search: Search) -> None:
     """Record the search of a target as its tries on clones have left it."""
-    if (status := patch_status_store.find(tx, *place)) is not None and (clones := search.clones) is not None:
-        own = of(status)
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        own, clones = of(status), search.clones or Clones(versions=[])
         earlier = [one for one in own.guilty if one not in clones.versions]
         # Until a clone has passed, clones may fail without any update.
         guilty = [*earlier, *(one for one in search.found if one in clones.versions and clones.passed)]

@@ -58,5 +58,5 @@ def history(run: Run, target: Target) -> FailureHistory:
 
 def save_search(run: Run, target: Target, search: Search) -> None:
     """Store the search of a target as its clones have left it."""
-    failure_history.record_clones(run.tx, target.place, search)
+    failure_history.record_tries(run.tx, target.place, search)
     run.suspects = None  # it was read before this change

@@ -15,7 +15,7 @@ from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.gate.store import REPAIR
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.suspect_versions import MAX_FAILURES
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.fakes.simulated_fleet import TEAM

@@ -66,7 +66,7 @@ def patches(fleet: PackagedFleet) -> list[Job]:
 
 
 @pytest.mark.parametrize(
-    ("traits", "clones"), [({}, 2), ({"scapegoat": "pkg03"}, 3), ({"names_suspects": False}, 6)], ids=str
+    ("traits", "clones"), [({}, 2), ({"scapegoat": "pkg03"}, 4), ({"names_suspects": False}, 6)], ids=str
 )
 def test_the_only_guest_gets_all_but_the_guilty_package_in_the_same_night(
     database: Database, now: datetime, traits: dict[str, Any], clones: int
@@ -157,8 +157,8 @@ def test_the_proof_goes_by_what_the_clones_have_installed(
 @pytest.mark.parametrize(
     ("traits", "clones", "why"),
     [
-        ({"clone_loses": ""}, 2, "A clone with all its updates stayed healthy."),
-        ({"clone_loses": "other.service"}, 2, "A clone failed in another way: other.service has failed."),
+        ({"clone_loses": ""}, 1, "A clone with all its updates stayed healthy."),
+        ({"clone_loses": "other.service"}, 1, "A clone failed in another way: other.service has failed."),
         ({"clone_lacks": SERVICE}, 1, "A clone proves nothing about app.service."),
         ({"has_clones": False}, 0, "It is privileged."),
     ],
@@ -202,15 +202,15 @@ def test_a_stop_or_the_end_of_the_window_leaves_the_narrowed_search_to_the_next_
 ) -> None:
     fleet = broken_by_shop(database, now, scapegoat="pkg03")
     # The check takes 1800 seconds, the patch 60 and a try 30; a try needs 600 left.
-    until = {} if action else {"until": stamp(now + (1800 + 675) * SECOND)}
+    until = {} if action else {"until": stamp(now + (1800 + 705) * SECOND)}
     rollout, shop = start(fleet, reboot="never", **until), fleet.guests["shop"]
     if action:
-        fleet.run(75)
+        fleet.run(105)
         fleet.act(rollout, action)
     fleet.run()
     target = fleet.targets(rollout)["shop"]
     assert (target.state, target.outcome, list(target.orders)) == ("failed", "rolled_back", ["patch"])
-    assert (fleet.begun(), len(shop.tries)) == (["shop"], 1)
+    assert (fleet.begun(), len(shop.tries)) == (["shop"], 2)
     assert "the next run holds back pkg03 2, shop 2, and" in advice(fleet, patches(fleet)[0])
     if "abort" in fleet.get(rollout).actions:
         fleet.act(rollout, "abort")

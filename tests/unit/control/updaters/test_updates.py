@@ -10,7 +10,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import hold_admin, updater
 from nanny_ops.control.patching.failure import failure_history, withholding
-from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.settings import Settings
@@ -299,7 +299,7 @@ def test_only_a_patch_that_runs_updaters_is_told_of_a_suspect_release(site: Site
         spec = PatchSpec(mode="apply", **terms)
         return site.sim.database.read_now(lambda tx: withholding.apply(tx, TEAM, place, spec, site.sim.now)).updaters
 
-    place, search = ("lab", "lxc:103"), Search(blamed=[(as_package("notes"), "1.1")])
+    place, search = ("lab", "lxc:103"), Search(found=[(as_package("notes"), "1.1")])
     site.check()
     site.sim.database.write_now(lambda tx: failure_history.record_tries(tx, place, search))
     assert plan(updaters=UpdaterPlan(), run_updaters=True).why_left("notes", has_snapshot=True) == "suspect"

@@ -69,9 +69,15 @@ class Node:
         made.mkdir()
         return made
 
-    def order_rollback(self, vmid: int, *, start: bool = False) -> JobResult:
+    def order_rollback(self, vmid: int, *, start: bool = False, is_unattended: bool = False) -> JobResult:
         job = RollbackJob(
-            job_id="r", vmid=vmid, snapshot=SNAPSHOTS[vmid], operation_id="patch-1", timeout_seconds=600, start=start
+            job_id="r",
+            vmid=vmid,
+            snapshot=SNAPSHOTS[vmid],
+            operation_id="patch-1",
+            timeout_seconds=600,
+            start=start,
+            is_unattended=is_unattended,
         )
         directory = self.directory()
         return RollbackRun(directory, job, Journal(directory), lambda _: self.api, self.pace, root=self.api).execute()
@@ -125,6 +131,7 @@ def refuse() -> None:
 def test_a_guest_on_a_short_pool_is_left_running(node: Node) -> None:
     node.pool.metadata["pve1"] = SHORT
     assert node.order_rollback(ON_THIN).outcome == "refused"
+    assert node.order_rollback(ON_THIN, is_unattended=True).outcome == "blocked"
     assert "metadata" in failure_of(node.patch(ON_THIN))
     assert node.rollbacks == 0
     assert ON_THIN in node.pve.running()

@@ -7,13 +7,13 @@ import pytest
 
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.store import patch_store
 
 
 def advice(**request: Any) -> list[str]:
     patch = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
-    return next_steps._by_hand(patch, FailureHistory(search=Search(blamed=[("shop", "2")])), 3)
+    return next_steps._by_hand(patch, FailureHistory(search=Search(found=[("shop", "2")])), 3)
 
 
 def test_the_limits_of_the_failed_patch_are_kept() -> None:

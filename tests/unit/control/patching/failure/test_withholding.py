@@ -9,7 +9,7 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching.failure import failure_history, withholding
-from nanny_ops.control.patching.failure.suspect_versions import Search
+from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.application import ImageDigest, ImagePlan
@@ -74,14 +74,14 @@ def test_a_repair_finishes_the_half_installed_suspect_and_leaves_those_of_other_
     site.order("app", exclude=["vim"])
     site.order("other", mode="dry-run")
     site.run(60)
-    site.database.write_now(lambda tx: failure_history.record_tries(tx, OTHER, Search(blamed=[("vim", "2")])))
+    site.database.write_now(lambda tx: failure_history.record_tries(tx, OTHER, Search(found=[("vim", "2")])))
     assert left(site) == ["openssl", "vim"]
     assert left(site, repair=True) == ["vim"]
 
 
 def test_only_a_patch_that_updates_images_is_told_of_a_suspect_digest(site: Site) -> None:
     suspect = ImageDigest(image="redis:7", digest="sha256:" + "2" * 64)
-    search = Search(blamed=[("image:redis:7", suspect.digest)])
+    search = Search(found=[("image:redis:7", suspect.digest)])
     site.database.write_now(lambda tx: failure_history.record_tries(tx, APP, search))
     assert drafted(site, images=ImagePlan(), update_images=True).images.suspects == [suspect]
     assert drafted(site, images=ImagePlan()).images == ImagePlan()
