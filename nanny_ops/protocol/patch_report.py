@@ -464,6 +464,7 @@ SINGLE = {
     "interrupted": Interrupted,
     "system": System,
     "protection": Protection,
+    "outside_state": OutsideState,
     "installed": InstalledReport,
     "rehearsal": Rehearsal,
 }

@@ -41,6 +41,8 @@ TONES: dict[Level, Tone] = {
 #: Levels at which a target may not be serving, and those at which its patch has gone well.
 DOWN: frozenset[Level] = frozenset({"degraded", "unknown"})
 PASSED: frozenset[Level] = frozenset({"success", "warning"})
+#: Reasons that tell the way back of a guest that stays broken.
+_WAY_BACK = ("state_outside", "restorable")
 #: Services and packages that a sentence names.
 NAMED = 5
 
@@ -262,6 +264,13 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "It has lost a function, and a rollback did not bring that back, so its updates are not the cause.",
         "Find the cause, and repair it.",
     ),
+    "state_outside": Code(
+        "warning",
+        "with data outside the snapshot",
+        "Its snapshot is kept.",
+        "Before you roll it back, restore that data from your own backup.",
+    ),
+    "restorable": Code("warning", "with a backup to restore", "It has a backup from before the patch."),
     "lock_left": Code(
         "warning",
         "left locked",
@@ -417,7 +426,7 @@ class TargetVerdict:
         lines = [first.entry.sentence if broken and first.code in _TOLD_BY_BREAKAGE else first.describe(), *broken]
         if self.discarded_seconds is not None:
             lines.append(self.lost_data())
-        return lines
+        return lines + [reason.describe() for reason in self.reasons[1:] if reason.code in _WAY_BACK]
 
     def lost_data(self) -> str:
         """Return the sentence about the data that a rollback has discarded; empty if that time is unknown."""
@@ -433,6 +442,8 @@ class TargetVerdict:
         """Return a line for each reason but the first, without a detail that an earlier line has."""
         told, lines = " ".join(self.headlines()).lower(), []
         for reason in self.reasons[1:]:
+            if reason.code in _WAY_BACK:
+                continue
             is_told = bool(reason.detail) and reason.detail.rstrip(".").lower() in told
             is_told |= reason.code == Outcome.ROLLED_BACK and self.breakage is not None
             lines.append(reason.entry.sentence if is_told else reason.describe())

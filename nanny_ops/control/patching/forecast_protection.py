@@ -20,7 +20,6 @@ NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md,
 FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 FREE_ROOM = "It has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their room."
-SKIPS_MOUNTS = "Its snapshot leaves out its bind mounts; it is not rolled back if a database there has changed."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
 
 
@@ -141,8 +140,6 @@ def _snapshot(guest: GuestSetting) -> Shield:
         f"It may stand still for minutes while a snapshot of its {_gib(size)} of qcow2 on {name} is made or removed."
         for name, size in guest.stalls.items()
     ]
-    if bind_keys(guest.body):
-        remarks.append(SKIPS_MOUNTS)
     if guest.snapshot_series:
         remarks.append(protection.series_warning(guest.snapshot_series))
     return replace(found, remarks=remarks, claims=claims)

@@ -174,6 +174,7 @@ def _halt_if_failed(run: Run) -> bool:
     causes = causes or rollout_store.in_state(run.tx, run.progress, "missed")
     if causes:
         reason += f" {causes[-1].name}: {_cause(causes[-1])}"
+    rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
     run.enter("halted", reason + run.remarks(), "halted", code="failures")
     recheck.place(run)
     return True
@@ -382,6 +383,7 @@ def _recheck(run: Run) -> datetime | None:
 
 
 def _complete(run: Run) -> None:
+    rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
     counts = run.counts()
     if counts["failed"] or counts["missed"]:
         run.end("completed", Status.FAILED, Outcome.PARTIAL, f"{summary(counts)}.")

@@ -72,7 +72,7 @@ def may_roll_back(run: Run, target: Target) -> bool:
     """
     if run.ring.baked or run.request.policy.rollback != "auto" or not snapshot_of(run, target):
         return False
-    if report_of(run, target.orders.patch).outside_data:  # old images would meet data that new ones have migrated
+    if report_of(run, target.orders.patch).why_no_rollback():
         return False
     broke_clients = report_of(run, target.orders.patch).end == StepEnd.BROKE_CLIENTS
     if not (target.orders.reboot or was_unseen(run, target) or broke_clients):

@@ -177,6 +177,8 @@ def judge(facts: Facts) -> TargetVerdict:
     if changes and (patch.report.rolled_back or _was_rolled_back_by_order(facts)):
         reasons.append(_reason("pending_discarded", f"They were: {pending_changes.listed(changes)}."))
     reasons += _of_clients(patch.report)
+    if not undone and any(reason.entry.level == "degraded" for reason in reasons):
+        reasons += _of_way_back(patch.report)
     by_code = {reason.code: reason for reason in reasons}
     reasons = sorted(by_code.values(), key=lambda reason: LEVELS.index(reason.entry.level))
     level = reasons[0].entry.level if reasons else "success"
@@ -259,6 +261,21 @@ def _of_rollback(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     elif unsure := [probe for probe in after if probe.healthy is None]:
         yield _reason("health_unknown", unsure[0].reason)
     yield _reason(outcome if outcome in _ROLLBACKS else Outcome.ROLLED_BACK, detail)
+
+
+def _of_way_back(report: PatchReport) -> Iterator[VerdictReason]:
+    """Yield what an admin has to know to take a guest back that has stayed broken."""
+    shield = report.protection
+    if report.snapshot_name() and (why := report.why_no_rollback()):
+        yield _reason("state_outside", why)
+    elif shield is not None and shield.kind == "backup" and shield.kept and not shield.removed_since:
+        if shield.restore_command:
+            advice = f"To restore it, run '{shield.restore_command}' on its node. {shield.restore_losses}"
+        else:
+            advice = (
+                f"Restore {shield.name} in Proxmox VE. That destroys its snapshots and all newer data on its disks."
+            )
+        yield _reason("restorable", advice)
 
 
 def _of_health(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:

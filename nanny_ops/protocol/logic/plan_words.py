@@ -6,6 +6,7 @@ from itertools import islice
 
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
+from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_order import ANY_COUNT
@@ -223,6 +224,8 @@ def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
         yield f"Protected by a backup, which is not restored automatically: {names}."
     bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
     yield from _by_reason(UNPROTECTED, bare)
+    if names := join(target.name for target in targets if ALLOW_BIND_SNAPSHOTS in target.warning):
+        yield f"Could be rolled back automatically: {names}. {ALLOW_BIND_SNAPSHOTS}"
 
 
 def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:

@@ -148,7 +148,7 @@ def test_without_a_snapshot_such_a_guest_is_reported_as_down(sim: SimulatedFleet
     db.reboot_end = "did_not_boot"
     key = play(sim, reboot="always")
     assert kinds(sim) == ["apply", "reboot"]
-    assert codes(sim, key, "db") == ["down_after_patch"]
+    assert codes(sim, key, "db") == ["down_after_patch", "restorable"]
 
 
 @pytest.mark.parametrize("outcome", ["ok", "target_lost"])

@@ -7,11 +7,13 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch_report import Protection, Watch
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, HEALTHY, WATCHED, codes, watch_all
@@ -60,7 +62,34 @@ def test_a_rollback_that_the_node_refuses_leaves_the_guest_degraded(sim: Simulat
 def test_a_guest_whose_updated_project_has_outside_data_is_not_rolled_back(sim: SimulatedFleet, db) -> None:
     db.reported = HEALTHY | {"outside_data": ["media"]}
     key, kinds = play(sim)
-    assert (kinds[-1], codes(sim, key, "db")) == ("dry-run", ["failed_later"])
+    assert (kinds[-1], codes(sim, key, "db")) == ("dry-run", ["failed_later", "state_outside"])
+
+
+@pytest.mark.parametrize(("changed", "guards"), [([], [True]), (["/media/app.db"], [])])
+def test_only_unchanged_outside_state_gets_a_rollback_and_the_node_compares_it_again(
+    sim: SimulatedFleet, db, changed: list[str], guards: list[bool]
+) -> None:
+    db.reported = HEALTHY | {"outside_state": OutsideState(files=["/media/app.db"], changed=changed)}
+    play(sim)
+    assert [job.order.request.get("guards_state") for job in sim.jobs if job.kind == "rollback"] == guards
+
+
+@pytest.mark.parametrize(
+    ("name", "checks", "expires"),
+    [
+        ("nanny-1-bind", (HEALTHY, HEALTHY), True),
+        ("nanny-1-bind", (BROKEN, HEALTHY), True),
+        ("nanny-1-bind", (BROKEN, BROKEN), False),
+        ("nanny-1", (HEALTHY, HEALTHY), False),
+    ],
+)
+def test_a_bind_snapshot_expires_with_its_rollout_if_the_guest_works(
+    sim: SimulatedFleet, db, name: str, checks: tuple[dict, dict], expires: bool
+) -> None:
+    db.protection = replace(db.protection, name=name)
+    db.probed, db.probed_after_rollback = checks
+    play(sim)
+    assert bool(sim.database.read_now(lambda tx: snapshot_store.expired(tx, sim.now, 1))) is expires
 
 
 def test_weak_evidence_after_the_reboot_rolls_nothing_back(sim: SimulatedFleet, db) -> None:
