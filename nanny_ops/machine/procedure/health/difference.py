@@ -154,7 +154,7 @@ def _with_signs(findings: list[Finding], services: Services, unsteady: Collectio
     course = services.course
     now = services.now
     complaints = (*services.complaints(), *signs.complaints(course, now))
-    for sign in (*signs.find(course, now), *requests.find(course, now), *complaints):
+    for sign in (*signs.find(course, now), *requests.find(course.before, now, course.up_since), *complaints):
         item = sign.change.item
         if (item.kind, item.name) in unsteady:
             continue

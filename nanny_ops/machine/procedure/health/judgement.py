@@ -314,7 +314,7 @@ class Judgement:
             steady = 0
         ends = [self.began + JOBS if self.jobs else at]
         if self.undoes_losses:
-            ends.append(at + requests.seconds_until_shown(self.course))
+            ends.append(at + requests.seconds_until_shown(self.course.before, self.course.first, self.course.last))
         for name, since in self.course.up_since.items():
             if self._must_stay_up(name):
                 # One that crashes every 40 seconds has shown nothing by 45 seconds of life.

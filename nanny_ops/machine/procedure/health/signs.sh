@@ -2,7 +2,7 @@
 # Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
 # and where the last errors stand in each log file that was written within a day. With the time of a patch as its
 # argument, also the telling errors since then; further arguments go to "repeats".
-# Follows log_files.sh, telling.sh and activity/repeats.sh.
+# Follows log_files.sh, telling.sh and log_lines/repeats.sh.
 export LC_ALL=C
 cd /proc || exit
 # A connection that nobody has accepted yet has no inode.

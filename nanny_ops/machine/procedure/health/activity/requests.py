@@ -4,24 +4,23 @@ New errors alone prove no loss, and neither does silence: an update may change w
 both meet in one log, so that refusals have taken the place of the successes.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
-from nanny_ops.machine.procedure.health.activity.repeats import Repeat
-from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
+from nanny_ops.machine.procedure.health.log_lines.repeats import Repeat
 from nanny_ops.machine.procedure.health.look import Look
 
 
-def find(course: Course, now: Look) -> Iterator[Finding]:
+def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Finding]:
     """Yield the services whose repeated work is refused, and then those whose work has only ceased."""
     ceased = []
-    for name, habit in _habits(course.before):
+    for name, habit in _habits(before):
         if now.time - _last_seen(habit, now) <= habit.longest_gap:
             continue
-        successors = _successors(habit, course.before, now)
+        successors = _successors(habit, before, now)
         if any(one.tone == "good" for one in successors):  # it has other words now
             continue
         item = Item("service", name, "running", unit=name)
@@ -30,18 +29,17 @@ def find(course: Course, now: Look) -> Iterator[Finding]:
             patience = SILENT if decisive_line.blames_another(refusal.line) else max(RETRYING, habit.longest_gap)
             predicate = f"logs refusals or errors in place of the work that it logged every {habit.period} s"
             yield replace(loss(item, "refusing", predicate, "lost", patience), line=refusal.line)
-        elif habit.form == "line" and habit.tone == "good" and name in course.up_since and now.has_journal:
+        elif habit.form == "line" and habit.tone == "good" and name in restarted and now.has_journal:
             predicate = f"logged a success every {habit.period} s before the patch, and no longer does"
             ceased.append(loss(item, "deserted", predicate, "weak", RETRYING))
     yield from ceased
 
 
-def seconds_until_shown(course: Course) -> float:
-    """Return the seconds until each habit has either shown itself in this watch, or has ceased."""
-    first, now = course.first, course.last
+def seconds_until_shown(before: Look, first: Look | None, now: Look | None) -> float:
+    """Return the seconds until each habit has either shown itself since the ``first`` look, or has ceased."""
     if first is None or now is None:
         return 0
-    gaps = [habit.longest_gap for _, habit in _habits(course.before) if _last_seen(habit, now) < first.time]
+    gaps = [habit.longest_gap for _, habit in _habits(before) if _last_seen(habit, now) < first.time]
     return first.time + max(gaps) + 1 - now.time if gaps else 0
 
 

@@ -46,7 +46,7 @@ class Log:
         self.file.write_text("".join(lines))
         utime(self.file, (0, PATCH + seconds[-1]))
         journal, files = (":", 'echo "$0"') if is_file else ('cat "$0"', ":")
-        script = compact((Path(shell.__file__).parent / "activity/repeats.sh").read_text())
+        script = compact((Path(shell.__file__).parent / "log_lines/repeats.sh").read_text())
         script += f"\nrecent_journal() {{ {journal}; }}; recent_files() {{ {files}; }}; date() {{ echo {PATCH + at}; }}"
         argv = [*self.shell, "-c", f'{script}; repeats "$@"', str(self.file), *habits]
         done = subprocess.run(

@@ -1,0 +1,1 @@
+"""The reader of the lines that repeat in logs; ``activity`` judges them."""
