@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.remedy import restart
+from nanny_ops.protocol.text.plural import counted
 
 #: Seconds for which a service that was restarted must stay up.
 STEADY = 45
@@ -361,7 +362,7 @@ class Judgement:
         self.findings = [starting.get(finding, finding) for finding in self.findings]
         lost = [finding for finding in self.findings if finding.change.lost]
         self._end("degraded" if lost else "unknown", [*lost, *starting.values(), *unchecked])
-        self.reason = f"After {self._limit // 60:.0f} minutes: {self.reason}"
+        self.reason = f"After {counted(int(self._limit // 60), 'minute')}: {self.reason}"
 
 
 def _result_of(due: list[Finding]) -> str:
