@@ -497,6 +497,7 @@ def remarks(verdicts: Iterable[TargetVerdict], *, outcomes: bool = False) -> lis
         for verdict in verdicts
         for reason in verdict.reasons
         if TONES[reason.entry.level] != "plain" and (outcomes or reason.code not in _OF_OUTCOMES)
+        if reason.code not in _WAY_BACK
     )
     return [f"{number:,} {words}" for (_, words), number in sorted(found.items())]
 
