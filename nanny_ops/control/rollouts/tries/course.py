@@ -59,8 +59,8 @@ def close(run: Run, target: Target, stop: str, detail: str) -> Target:
     if not run.request.tries_on_guest and len(rounds) == 1:
         run.ring.searched -= 1  # its failure is in the ring's count again
     if decisive.result == "passed" and (patch := order_store.find(run.tx, orders.patch)):
-        step, reason = ("probe", "") if orders.reboot or orders.probe else ("patch", patch.reason)
-        return replace(target, state="succeeded", step=step, outcome=patch.outcome, reason=reason)
+        passed = replace(target, state="succeeded", outcome=patch.outcome, reason=patch.reason)
+        return replace(passed, step="probe", reason="") if orders.reboot or orders.probe else passed
     target = replace(target, state="failed", step="probe" if orders.rollback_check else "patch")
     failure = _ending(run, target)
     return replace(target, outcome=failure.outcome, reason=failure.reason)
