@@ -21,7 +21,6 @@ _ASK_INIT = (
     "evidence",
     "listeners",
     "network/network",
-    "network/reconnect",
     "next_start",
     "owners",
     "runtimes",

@@ -20,6 +20,7 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network.outage import SYMPTOMS
+from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.protocol.agents.restart import unit_problem
@@ -93,6 +94,9 @@ class _Client:
         outbound = baseline.before.network.outbound
         self._peers = [peer for peer in outbound if peer.address in addresses and is_service_port(peer.port)]
         self._owners = sorted({peer.owner for peer in self._peers if self._is_service(peer.owner)})
+        #: The last look, and all its findings.
+        self._seen = baseline.before
+        self._differences: list[Finding] = []
 
     def wait(self, seconds: float) -> list[Finding]:
         """Look until nothing is wrong or the time is over, and return what is wrong then."""
@@ -111,14 +115,20 @@ class _Client:
         return self._owners or sorted(failing)
 
     def restart(self, names: list[str]) -> list[str]:
-        """Restart those services that may be, and return them."""
+        """Start the services that are down, restart those that a patch would restart too, and return both."""
         allowed = [name for name in names if not (self._baseline.spares(name) or unit_problem(name))][:MAX_RESTARTS]
-        if not allowed:
-            return []
-        query = shell.query("network/reconnect", *allowed, seconds=180, max_output=4000)
-        (answer,) = target_query.run_queries(self._context.target, [query])
-        self._context.wait(PAUSE)
-        return [name for name in allowed if name in answer.output.splitlines()]
+        target, done = self._context.target, []
+        if down := [name for name in allowed if (unit := self._seen.find(name)) and not unit.is_up]:
+            (answer,) = target_query.run_queries(target, [shell.query("start", *down, seconds=90, max_output=1)])
+            done += down if answer.code == 0 else []
+        # A client has no snapshot, so nothing would bring back a service that its restart leaves down.
+        harmless = [name for name in allowed if restart.is_harmless(name, self._differences, self._seen)]
+        if running := [name for name in harmless if name not in down]:
+            (answer,) = target_query.run_queries(target, [restart.query(running, self._baseline.spared)])
+            done += answer.output.splitlines()
+        if done:
+            self._context.wait(PAUSE)
+        return [name for name in allowed if name in done]
 
     def _is_service(self, name: str) -> bool:
         """Return whether a name is that of a lasting service; the restart of a job would run it again."""
@@ -137,7 +147,8 @@ class _Client:
         seen = fetching.again(context, course, seen, is_carried=False)
         seen = replace(seen, answers=caller.again(context, course, seen))
         course.add(seen, context.pace.tick())
-        found = [one for one in difference.find(course, seen, self._unsteady) if self._counts(one, seen)]
+        self._seen, self._differences = seen, difference.find(course, seen, self._unsteady)
+        found = [one for one in self._differences if self._counts(one, seen)]
         return [*found, *self._disconnected(seen)]
 
     def _counts(self, finding: Finding, seen: Look) -> bool:

@@ -1,6 +1,7 @@
 """Choose the running services whose restart may bring a lost function back, and restart them."""
 
 import re
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -24,27 +25,34 @@ def services_for(finding: Finding, findings: Sequence[Finding], now: Look) -> li
     change = finding.change
     if finding.may_be_drawn or change.how in (*LATENT, "crashing"):
         return []
-    # A service that has opened nothing yet may be in the midst of a migration.
-    if finding.explains and not any(one.unit == finding.unit and one.kind != "service" for one in now.served.items):
-        return []
-    # A database that refuses writes may have data only in its memory.
-    if DATABASE.search(finding.unit) and change.how != "stopped":
-        return []
+    if finding.unit.startswith(CONTAINER):
+        if finding.weight != "lost":  # a firm loss is that of a container that has only just started
+            return []
+    elif finding.explains and not any(one.unit == finding.unit and one.kind != "service" for one in now.served.items):
+        return []  # a service that has opened nothing yet may be in the midst of a migration
     names = [finding.unit]
     if change.item.kind == "page":
         names += filter(_BACKEND.match, now.units)
-    would_stay_down = {other.unit for other in findings if other.change.how == "cannot_start"}
-    would_stay_down |= {name for (name, kind), problem in now.checks.items() if problem and kind == "config_test"}
-    return [name for name in names if name not in would_stay_down and _runs(name, now)]
+    return [name for name in names if _runs(name, now) and is_harmless(name, findings, now)]
+
+
+def is_harmless(name: str, findings: Sequence[Finding], now: Look) -> bool:
+    """Return whether a running service would come back from a restart, with all its data."""
+    troubles = {finding.change.how for finding in findings if finding.unit == name}
+    # A database that refuses writes may have data only in its memory.
+    if DATABASE.search(name) and "stopped" not in troubles:
+        return False
+    return "cannot_start" not in troubles and not now.checks.get((name, "config_test"))
 
 
 def _runs(name: str, now: Look) -> bool:
     unit = now.find(name)
-    return unit is not None and unit.sub == "running" and not name.startswith((CONTAINER, SUPERVISED))
+    return unit is not None and unit.sub == "running" and not name.startswith(SUPERVISED)
 
 
 def query(names: Sequence[str], spared: Sequence[str]) -> Query:
     """Return the query that restarts services by the rules of a patch, and prints those that it has restarted."""
-    script = compact(restart_functions() + Path(__file__).with_name("restart.sh").read_text("ascii"))
+    databases = f"databases={shlex.quote(DATABASE.pattern)}\n"
+    script = compact(databases + restart_functions() + Path(__file__).with_name("restart.sh").read_text("ascii"))
     patterns = " ".join(pattern for pattern in spared if pattern.isprintable())
     return Query(argv=["sh", "-c", script, "restart", patterns, *names], seconds=SECONDS)

@@ -36,6 +36,7 @@ class Guest:
         self.works: Callable[[], bool] = lambda: True
         self.reach = "yes"
         self.restarted: list[str] = []
+        self.checks: list[str] = []
         self._usual = self.play.target.one
         self.play.target.one = self._answer  # type: ignore[method-assign]
 
@@ -60,7 +61,9 @@ class Guest:
                 lines = [*rows(self.network()), "end"]
             case ["reach", address, port]:
                 lines = rows(f"reach {address} {port} {self.reach}")
-            case ["reconnect", *lines]:
+            case ["next_start"]:
+                lines = [*self.checks, "end"]
+            case ["restart", _spared, *lines]:
                 self.restarted += lines
             case _:
                 return self._usual(argv)
@@ -134,3 +137,28 @@ def test_the_policy_of_the_node_bounds_a_client_check(tmp_path: Path, policy: Po
     play = Play(tmp_path, dry_run=True)
     job = replace(play.context().job, client=ClientCheck(may_restart=True))
     assert client_trust.bounded(job, policy, play.now()).client == left
+
+
+@pytest.mark.safeguard
+def test_a_client_that_would_not_start_again_keeps_running(tmp_path: Path) -> None:
+    guest = Guest(tmp_path)
+    guest.checks = ["check\tapp\tconfig_test\tunknown directive"]
+    guest.check()
+    guest.network = lambda: UP
+    assert (guest.check(baseline="op-1", may_restart=True), guest.restarted) == ("unwell", [])
+
+
+@pytest.mark.parametrize(
+    ("row", "intake"),
+    [
+        ("in 350200C0 0019 06 -", [("mail", "tcp/25")]),
+        ("in 350200C0 1538 01 -", [("database", "tcp/5432")]),
+        ("in 350200C0 01BB 01 -", []),
+        ("in 050200C0 0019 01 -", []),
+        ("out 350200C0 0019 01 app", []),
+    ],
+)
+def test_a_connection_from_outside_to_a_port_for_data_is_intake(tmp_path: Path, row: str, intake: list) -> None:
+    guest = Guest(tmp_path)
+    guest.network = lambda: f"{UP},{row}" if guest.is_patched else UP
+    assert [(one.kind, one.name) for one in guest.patch().intake] == intake
