@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.remedy import restart
+from nanny_ops.protocol.patch_report import LATENT
 from nanny_ops.protocol.text.plural import counted
 
 #: Seconds for which a service that was restarted must stay up.
@@ -154,6 +155,7 @@ class Judgement:
         self.to_remedy = []
         if self._goes_back and is_over:
             due += [finding for finding in self._never_back(look, at) if finding not in due]
+            due = [finding for finding in due if not self._may_be_taken_by_job(finding, look, at)]
         elif self._goes_back:
             due = self._without_remedies(due, look, may_start=may_start)
         waited_for = [finding for finding in self._open() if finding not in due]
@@ -226,6 +228,18 @@ class Judgement:
             names += [name for name in services if name not in self.course.considered and self._is_start_allowed(name)]
         self.to_remedy = list(dict.fromkeys(names))
         return [] if names else due
+
+    def _may_be_taken_by_job(self, finding: Finding, look: Look, at: float) -> bool:
+        """Return whether a job that began between the patch and a loss still runs, as a backup of an hour does."""
+        if finding.weight != "lost" or finding.change.how in LATENT:
+            return False
+        lost_at = look.time - (at - self._seen_since.get(finding.key, at))
+        for name, unit in look.units.items():
+            old = self.course.before.units.get(name)
+            was_idle = old is None or not (old.is_up or old.is_at_work)
+            if unit.is_at_work and was_idle and unit.started <= lost_at + MAX_PAUSE:
+                return True
+        return False
 
     def _never_back(self, look: Look, at: float) -> list[Finding]:
         """At the time limit, return the losses that were long excused; a service that hangs in its start is one."""

@@ -66,11 +66,20 @@ def test_a_service_whose_configuration_has_long_been_broken_is_not_restarted() -
     assert (watched.result, watched.restarted) == ("broken", [])
 
 
-@pytest.mark.parametrize(("seconds", "result"), [(600, "healthy"), (9000, "broken")])
+@pytest.mark.parametrize(("seconds", "result"), [(600, "healthy"), (9000, "degraded")])
 def test_a_job_in_progress_is_waited_for_without_a_restart(seconds: int, result: str) -> None:
     backup = other_unit("backup.service", "oneshot", state="activating start")
     watched = watch(lambda at: look(at, page="503,", rows=[backup]) if at < seconds else look(at))
     assert (watched.result, watched.restarted) == (result, [])
+
+
+@pytest.mark.parametrize("since", [-3600, 800])
+def test_a_job_that_ran_beside_the_function_or_began_after_its_loss_prevents_no_rollback(since: int) -> None:
+    def job(start: float) -> list[str]:
+        return [other_unit("scan.service", "oneshot", state="activating start", since=start)]
+
+    before = look(rows=job(since) if since < 0 else [], **OLD)
+    assert watch(lambda at: look(at, page=GONE, rows=job(min(at, since))), before).result == "broken"
 
 
 @pytest.mark.parametrize(("age", "ending"), [(86_400, ("broken", ["app.service"])), (60, ("degraded", []))])
