@@ -24,7 +24,8 @@ def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Findin
         if any(one.tone == "good" for one in successors):  # it has other words now
             continue
         item = Item("service", name, "running", unit=name)
-        if refusal := next((one for one in successors if one.tone == "bad"), None):
+        refusals = (one for one in successors if one.tone == "bad" and _takes_its_place(one, habit, before, now))
+        if refusal := next(refusals, None):
             # The other machine may be in its own patch.
             patience = SILENT if decisive_line.blames_another(refusal.line) else max(RETRYING, habit.longest_gap)
             predicate = f"logs refusals or errors in place of the work that it logged every {habit.period} s"
@@ -68,3 +69,11 @@ def _successors(habit: Repeat, before: Look, now: Look) -> list[Repeat]:
         going = [one for one in going if one.form == "line"]
     usual = {one.key for one in before.repeats if one.goes_on(before.time)}
     return [one for one in going if one.key not in usual]
+
+
+def _takes_its_place(refusal: Repeat, habit: Repeat, before: Look, now: Look) -> bool:
+    """Return whether a refusal is tied to a habit; in a mail server's log, kinds of lines come and go all night."""
+    if habit.form == "request" or abs(refusal.period - habit.period) <= max(1, habit.period / 5):
+        return True
+    others = (one for one in before.habits if one.source == habit.source)
+    return all(now.time - _last_seen(one, now) > one.longest_gap for one in others)

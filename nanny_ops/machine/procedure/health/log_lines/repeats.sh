@@ -9,7 +9,11 @@ repeats_reader='
         for (i = 1; i <= length(text); i++) sum = (37 * sum + index("abcdefghijklmnopqrstuvwxyz /", substr(text, i, 1))) % 999999937
         return sprintf("%.0f", sum)
     }
-    function is_from_outside(text) { return text !~ /(^|[^0-9.])127\.0\.[0-9]+\.[0-9]|(^|[^0-9a-f])::1([^0-9a-f]|$)/ }
+    function is_from_outside(text) {
+        # Containers mostly talk to each other, so their line must name an address that is not of a bridge.
+        if (source ~ /^container:/) { gsub(/172\.[0-9.]+/, "", text); if (text !~ /[0-9]\.[0-9]+\.[0-9]+\.[0-9]/) return 0 }
+        return text !~ /(^|[^0-9.])127\.0\.[0-9]+\.[0-9]|(^|[^0-9a-f])::1([^0-9a-f]|$)/
+    }
     function read_request(text,    words, status) {
         if (!match(text, /(get|head|post|put|patch|delete|propfind|report) \/[^ ]* (http\/[0-9.]+"? )?[1-5][0-9][0-9]( |$)/)) return 0
         status = words[split(substr(text, RSTART, RLENGTH), words, " ")] + 0
@@ -18,6 +22,8 @@ repeats_reader='
         if (status < 400 && words[1] ~ /^(post|put|patch|delete)$/ && is_from_outside(text)) intake[source "\tweb"] = clock[source]
         # The check asks the front page itself, and knows better what may change there.
         if (status == 429 || (kind ~ /^(get|head) \/$/ && (status == 401 || text !~ /" "/))) kind = ""
+        # A restart ends the session of a browser that was left open.
+        if ((status == 401 || status == 403) && text ~ /"mozilla\//) kind = ""
         return 1
     }
     function read_words(text,    words) {
@@ -70,7 +76,8 @@ repeats_reader='
         text = tolower(line)
         if (text ~ /nanny-ops/) next
         if (!read_request(text)) read_words(text)
-        if (kind == "") next
+        # A new image may change all other lines.
+        if (kind == "" || (source ~ /^container:/ && form != "request")) next
         id = source "\t" form "\t" tone "\t" kind
         if (!(id in count) || clock[source] - at[id, count[id]] > 1) { count[id]++; at[id, count[id]] = clock[source] }
         if (tone == "bad") { gsub(/[\t\r]/, " ", line); gsub(/\?[^ ]+/, "", line); said[id] = substr(line, 1, 200) }
@@ -86,13 +93,23 @@ repeats_reader='
 recent_journal() {
     log_of_all $(($(date +%s) - 3600)) 3000
 }
+# Print their lines in the form of the journal. Asking an engine that was stopped on purpose would start it.
+recent_containers() (
+    grep -qsx dockerd "/proc/$(cat "${NANNY_ROOT:-}/var/run/docker.pid")/comm" || exit 0
+    export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
+    end=$(($(date +%s) + 8))
+    for name in $(timeout 5 docker ps --format '{{.Names}}' | grep -x '[A-Za-z0-9_.-]*' | sort | head -n 40); do
+        [ "$(date +%s)" -lt $end ] || break
+        timeout 3 docker logs -t --since 15m --tail 200 "$name" 2>&1 | cut -c 1-700 | sed -n "s/^[0-9-]*T\([0-9:]*\)[.0-9]*Z/- - \1 UTC container:$name:/p"
+    done
+)
 recent_files() {
     { find /var/log -maxdepth 2 -type f -name '*access*log' -mmin -15; log_files -mmin -15 ! -name dpkg.log ! -path '*/apt/*'; } | head -n 20
 }
 repeats() { # the checksums of the kinds that are printed in any case
     {
         # The blank before each line keeps a log from forging the row that begins a file.
-        recent_journal | sed 's/^/ /'
+        { recent_journal; recent_containers; } | sed 's/^/ /'
         recent_files | while read -r file; do
             stat -c 'file	%Y	%n' "$file" && tail -c 60000 "$file" | tr -d '\0' | sed 's/^/ /'
             echo

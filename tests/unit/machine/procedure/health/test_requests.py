@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.procedure.health import shell
-from nanny_ops.machine.procedure.health.activity import intake
+from nanny_ops.machine.procedure.health.activity import intake, requests
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
+from tests.unit.machine.procedure.health import test_containers as containers
 from tests.unit.machine.procedure.health.test_judgement import PATCH, look
 from tests.unit.machine.procedure.health.test_lost_function import watch
 from tests.unit.machine.procedure.health.test_serving import OLD
@@ -48,6 +49,7 @@ class Log:
         journal, files = (":", 'echo "$0"') if is_file else ('cat "$0"', ":")
         script = compact((Path(shell.__file__).parent / "log_lines/repeats.sh").read_text())
         script += f"\nrecent_journal() {{ {journal}; }}; recent_files() {{ {files}; }}; date() {{ echo {PATCH + at}; }}"
+        script += "; recent_containers() { :; }"
         argv = [*self.shell, "-c", f'{script}; repeats "$@"', str(self.file), *habits]
         done = subprocess.run(
             argv, env={"PATH": path_for(self.shell)}, capture_output=True, timeout=TIME_LIMIT, check=True
@@ -73,6 +75,7 @@ def test_refusals_in_place_of_successes_are_a_lost_function(tmp_path: Path, its_
         (STORED, "sync done, 0 failed, errors=0", "healthy"),
         (f"polling\n{REJECTED}", REJECTED, "healthy"),
         (request("GET /feed", 200), request("GET /wp-login.php", 404), "healthy"),
+        (request("GET /sync", 200, "Mozilla/5.0"), request("GET /sync", 403, "Mozilla/5.0"), "healthy"),
         (request("GET /", 200), request("GET /", 401), "healthy"),
         (request("GET /home", 200, "nanny-ops-health-check"), request("GET /home", 404), "healthy"),
     ],
@@ -102,3 +105,47 @@ def test_refusals_that_end_are_no_loss(tmp_path: Path) -> None:
 )
 def test_only_data_that_was_accepted_from_outside_is_intake(tmp_path: Path, line: str, kinds: list[str]) -> None:
     assert [one.kind for one in intake.of(Log(tmp_path, line, line).before)] == kinds
+
+
+@pytest.mark.parametrize(
+    ("period", "works_on", "result"), [(40, True, "healthy"), (10, True, "broken"), (40, False, "broken")]
+)
+def test_in_a_busy_log_only_a_refusal_with_the_same_rhythm_counts(period: int, works_on: bool, result: str) -> None:
+    def kind(tone: str, checksum: int, every: int, at: float) -> str:
+        return f"repeats\tapp.service\tline\t{tone}\t{checksum}\t5\t{PATCH - 99}\t{PATCH + int(at)}\t{every}\t"
+
+    def guest(at: float) -> Look:
+        return look(at, rows=[kind("plain", 2, 5, at if works_on else 0), kind("bad", 3, period, at)])
+
+    assert watch(guest, look(rows=[kind("plain", 1, 10, 0), kind("plain", 2, 5, 0)], **OLD)).result == result
+
+
+def container_rows(its_shell: list[str], line: str, at: int) -> list[str]:
+    """Return the rows for the container db, which has logged a line every ten seconds, as ``docker logs -t`` has it."""
+    times = (datetime.fromtimestamp(PATCH + second, UTC) for second in range(at - 30, at + 1, 10))
+    log = "\n".join(f"{time:%FT%T}.123456789Z {line}" for time in times)
+    script = compact((Path(shell.__file__).parent / "log_lines/repeats.sh").read_text())
+    script += f"""
+        recent_journal() {{ :; }}; recent_files() {{ :; }}; date() {{ echo {PATCH + at}; }}
+        grep() {{ [ "$2" = dockerd ] || command grep "$@"; }}
+        timeout() {{ if [ "$3" = ps ]; then echo db; else echo "$0" >&2; fi; }}
+        repeats"""
+    argv, environ = [*its_shell, "-c", script, log], {"PATH": path_for(its_shell)}
+    done = subprocess.run(argv, env=environ, capture_output=True, timeout=TIME_LIMIT, check=True)
+    return done.stdout.decode().splitlines()
+
+
+@pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+@pytest.mark.parametrize(
+    ("old", "new", "lost", "kinds"),
+    [
+        (request("POST /v", 204), request("POST /v", 400), ["container:db"], ["web"]),
+        (request("POST /v", 204, address="172.18.0.3"), request("POST /v", 200), [], []),
+        (STORED, REJECTED, [], []),
+    ],
+)
+def test_of_a_container_only_requests_count(its_shell: list[str], old: str, new: str, lost: list, kinds: list) -> None:
+    before = containers.look(rows=container_rows(its_shell, old, 0), **containers.OLD)
+    now = containers.look(60, rows=container_rows(its_shell, new, 60))
+    assert [one.unit for one in requests.find(before, now, ["container:db"])] == lost
+    assert [one.kind for one in intake.of(before)] == kinds
