@@ -208,10 +208,9 @@ def _written(job: Job) -> bytes:
     for snapshot in order.get("snapshots", ()):
         if not snapshot["images"]:
             del snapshot["images"]
-    if order.get("start") is False:
-        del order["start"]
-    if order.get("after_patch") is False:
-        del order["after_patch"]
+    for name in ("start", "after_patch", "guards_state", "is_unattended"):
+        if order.get(name) is False:
+            del order[name]
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]
@@ -231,6 +230,7 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
     added |= {"clone_only": False, "carried": None, "after_rollback": False, "undo_losses": False}
+    added |= {"bind_snapshots": False}
     for name, default in added.items():
         if plan[name] == default:
             del plan[name]
