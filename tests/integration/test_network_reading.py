@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
-from nanny_ops.machine.procedure.health import look, shell
-from nanny_ops.machine.procedure.health.network import losses, reading
-from nanny_ops.machine.procedure.health.network.reading import Network, Peer
+from nanny_ops.machine.procedure.health import look, network_reading, shell
+from nanny_ops.machine.procedure.health.network import losses
+from nanny_ops.machine.procedure.health.network_reading import Network, Peer
 from nanny_ops.protocol.dependency import Connection
 
 pytestmark = pytest.mark.lxc
@@ -53,7 +53,7 @@ def play(request: pytest.FixtureRequest) -> Play:
         script = "\n".join([SETUP, *functions, lines])
         done = subprocess.run([*spaces, "sh", "-ec", script], capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stderr
-        return [reading.parse(part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
+        return [network_reading.parse(part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
 
     return run
 

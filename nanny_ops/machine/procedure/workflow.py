@@ -15,6 +15,7 @@ from functools import partial
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import (
     checks,
+    client_check,
     comparison,
     disk_space,
     ending,
@@ -31,7 +32,6 @@ from nanny_ops.machine.procedure import (
 )
 from nanny_ops.machine.procedure.applications import listing, update
 from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
-from nanny_ops.machine.procedure.health.network import client_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.outside_state import guard

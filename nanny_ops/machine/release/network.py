@@ -5,7 +5,7 @@ The node reaches a guest without its network, so one whose interface has a new n
 
 import ipaddress
 
-from nanny_ops.machine.procedure.health.network.reading import NESTED
+from nanny_ops.machine.procedure.health.network_reading import NESTED
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import NetworkItem
 from nanny_ops.machine.procedure.step_error import StepFailed

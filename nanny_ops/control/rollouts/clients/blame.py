@@ -11,8 +11,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import verification
-from nanny_ops.control.rollouts.clients import store
 from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import client_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_RESTARTS, ClientResult
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -38,7 +38,7 @@ def record(run: Run, target: Target, order: StoredOrder, checks: Sequence[Stored
 def left_failing(run: Run) -> set[tuple[str, str]]:
     """Return the guests that fail since the change of a server, so that nobody puts that down to their own patches."""
     found = set()
-    for place, order_id in store.last_comparisons(run.tx, run.order.id).items():
+    for place, order_id in client_store.last_comparisons(run.tx, run.order.id).items():
         result = verification.report_of(run, order_id).as_client
         if result is not None and result.result in {"unwell", "broken"}:
             found.add(place)
@@ -86,7 +86,7 @@ def _clear_desertion(run: Run, order: StoredOrder) -> None:
 def _with_earlier(run: Run, target: Target, results: list[ClientResult]) -> list[ClientResult]:
     """Keep what earlier rounds have found: a client that was failing already is as before in each later one."""
     known: dict[str, ClientResult] = {}
-    for change in store.changes(run.tx, run.order.id):
+    for change in client_store.changes(run.tx, run.order.id):
         if change.place == target.place:
             known |= {one.name: one for one in verification.report_of(run, change.id).clients}
     for result in results:

@@ -21,9 +21,9 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import ClientRound, PatchSpec
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import transition, verification
-from nanny_ops.control.rollouts.clients import blame, store
+from nanny_ops.control.rollouts.clients import blame
 from nanny_ops.control.rollouts.state import Run
-from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store import client_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.agents.feature import CLIENT_CHECK
@@ -83,7 +83,9 @@ def _is_fresh(run: Run, fleet: Availability, target: Target) -> bool:
     if target.step == "patch":  # a further try begins from the state that the last one has left
         related.add(target.place)
     kept_at = verification.ended_at(run, last.baselines[0])
-    return not any(one.place in related and one.created_at >= kept_at for one in store.changes(run.tx, run.order.id))
+    return not any(
+        one.place in related and one.created_at >= kept_at for one in client_store.changes(run.tx, run.order.id)
+    )
 
 
 def _has_interrupted(run: Run, target: Target, order: StoredOrder) -> bool:

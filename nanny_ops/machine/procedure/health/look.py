@@ -10,14 +10,13 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe_checks
-from nanny_ops.machine.procedure.health import container, listeners, shell, unit
+from nanny_ops.machine.procedure.health import container, listeners, network_reading, shell, unit
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site
 from nanny_ops.machine.procedure.health.log_file import is_log_of
 from nanny_ops.machine.procedure.health.log_lines import repeats
 from nanny_ops.machine.procedure.health.log_lines.repeats import Repeat
-from nanny_ops.machine.procedure.health.network import reading as network_reading
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.text.redaction import masked_text

@@ -2,9 +2,8 @@
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import dns_port, look
+from nanny_ops.machine.procedure.health import dns_port, look, network_reading
 from nanny_ops.machine.procedure.health.asking import differences
-from nanny_ops.machine.procedure.health.network import reading as network_reading
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain

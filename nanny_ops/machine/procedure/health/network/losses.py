@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.finding import SILENT, WRONG, Finding, Weight, loss, note, unknown
-from nanny_ops.machine.procedure.health.network.reading import DNS, Address, Network
+from nanny_ops.machine.procedure.health.network_reading import DNS, Address, Network
 from nanny_ops.protocol.patch_report import Suspect
 
 KINDS = ("address", "route", "resolver")

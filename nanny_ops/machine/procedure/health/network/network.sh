@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2013,SC2046,SC2086
-# Print a target's network from /proc, so that it needs neither ip nor ss. It sends nothing. reading.py reads the rows:
+# Print a target's network from /proc, so that it needs neither ip nor ss. It sends nothing. network_reading.py reads the rows:
 #
 #   net  ipv4 ADDRESS static|-           static if a file of the network's configuration has it
 #   net  ipv6 HEX DEVICE

@@ -13,7 +13,7 @@ from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.finding import Finding, starting
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network import losses
-from nanny_ops.machine.procedure.health.network.reading import DNS, Network, Peer
+from nanny_ops.machine.procedure.health.network_reading import DNS, Network, Peer
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.dependency import is_service_port
 from nanny_ops.protocol.patch_report import LATENT

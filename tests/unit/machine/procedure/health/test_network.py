@@ -8,7 +8,9 @@ from typing import Any
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure.health.network import client_check, losses, reading
+from nanny_ops.machine.procedure import client_check
+from nanny_ops.machine.procedure.health import network_reading
+from nanny_ops.machine.procedure.health.network import losses
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import client_check as client_trust
 from nanny_ops.machine.trust.policy import Policy
@@ -82,14 +84,14 @@ def test_a_lost_network_rolls_back_and_a_slow_lease_does_not(
 
 
 def test_the_suspect_of_a_lost_network_is_its_manager() -> None:
-    findings = losses.find(reading.parse(rows(UP)), reading.parse(rows("read")))
+    findings = losses.find(network_reading.parse(rows(UP)), network_reading.parse(rows("read")))
     assert [one.name for one in losses.suspects(findings, {"udev": "2", "ifupdown2": "3", "vim": "9"})] == ["ifupdown2"]
 
 
 @pytest.mark.parametrize(("old", "new", "is_lost"), [("yes", "no", True), ("no", "no", False), ("yes", "yes", False)])
 def test_another_name_server_is_a_loss_only_if_the_old_one_alone_answers(old: str, new: str, is_lost: bool) -> None:
     now = f"{UP.replace('192.0.2.1', '192.0.2.2')},reach 192.0.2.1 dns {old},reach 192.0.2.2 dns {new}"
-    assert bool(losses.find(reading.parse(rows(UP)), reading.parse(rows(now)))) is is_lost
+    assert bool(losses.find(network_reading.parse(rows(UP)), network_reading.parse(rows(now)))) is is_lost
 
 
 @pytest.mark.safeguard

@@ -18,7 +18,7 @@ class Child(NamedTuple):
 
 
 _CHILDREN = (
-    select(*operations.c["id", "target", "created_at"], func.coalesce(agents.c.cluster_pk, agents.c.id))
+    select(*operations.c["id", "target", "created_at"], func.coalesce(agents.c.cluster_pk, agents.c.id).label("scope"))
     .join(agents, agents.c.id == operations.c.agent_id)
     .where(operations.c.started_at.is_not(None))
     .order_by(operations.c.created_at)
@@ -30,10 +30,10 @@ _COMPARISONS = _CHILDREN.where(operations.c.request[("client", "baseline")].as_s
 def changes(tx: Tx, rollout_id: str) -> list[Child]:
     """Return the patches, reboots and rollbacks that have begun, the oldest first."""
     rows = tx.connection.execute(_CHANGES.where(operations.c.parent_id == rollout_id))
-    return [Child(key, (scope, target), at) for key, target, at, scope in rows]
+    return [Child(row.id, (row.scope, row.target), row.created_at) for row in rows]
 
 
 def last_comparisons(tx: Tx, rollout_id: str) -> dict[tuple[str, str], str]:
     """Return for each client the last order that has checked it after the change of a server."""
     rows = tx.connection.execute(_COMPARISONS.where(operations.c.parent_id == rollout_id))
-    return {(scope, target): key for key, target, _, scope in rows}
+    return {(row.scope, row.target): row.id for row in rows}
