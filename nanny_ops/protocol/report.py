@@ -1,5 +1,6 @@
 """Reports: what a schedule's run, a rollout or a node maintenance has done, for people and for programs."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from textwrap import fill
@@ -15,6 +16,8 @@ TONE_OF: dict[Severity, Tone] = {"info": "plain", "success": "ok", "warning": "w
 MAX_ITEMS, MAX_NAMES = 12, 40
 #: Columns of the text form.
 WIDTH = 100
+#: A command in a sentence, which could not be pasted if it were wrapped.
+_COMMAND = re.compile(r"(?<=[Rr]un )'.+?'(?=[ .,;]|$)|'nanny-ops [^']+'|(?<=: )nanny-ops hold remove '[^']+'")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -175,6 +178,8 @@ def merge(group: list[ReportItem]) -> ReportItem:
 
 
 def _wrap(text: str, indent: str, width: int) -> str:
-    return fill(
-        text, width, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+    glued = _COMMAND.sub(lambda command: command[0].replace(" ", "\N{NO-BREAK SPACE}"), text)
+    wrapped = fill(
+        glued, width, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
     )
+    return wrapped.replace("\N{NO-BREAK SPACE}", " ")

@@ -154,7 +154,7 @@ def assert_the_story(shown: str) -> None:
     assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
-    for told in ("SIMULATED", "2 rolled back", "5 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
+    for told in ("SIMULATED", "held back", "5 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
         assert told in words, shown
     assert "demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown

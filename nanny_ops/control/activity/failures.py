@@ -14,6 +14,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import MAX_TARGETS
+from nanny_ops.protocol.verdict import PASSED
 
 #: Failed orders that are read for each one that is shown, since several may be of one target.
 READ_PER_SHOWN = 4
@@ -32,6 +33,11 @@ def standing(tx: Tx, wanted: activity_store.Filter, since: datetime, limit: int)
 
 def _of_step(tx: Tx, order: StoredOrder) -> list[StoredOrder]:
     target = rollout_store.target_of_order(tx, order.parent_id, order.target, order.id) if order.parent_id else None
+    if target is not None and target.search is not None and target.orders.rounds:  # only the end of its tries counts
+        if rollout_verdict.of(target).level in PASSED:
+            return []
+        if target.state == "failed":
+            return _of_target(tx, target, order)
     if target is None or target.outcome not in _ROLLBACKS or target.step == "patch":
         return [order]
     return _of_target(tx, target, order)

@@ -24,6 +24,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.finding import TOPICS, headline
 from nanny_ops.protocol.logic.opinion import in_order, statement
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.timeline import timeline_lines
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import RepairWait
@@ -31,7 +32,7 @@ from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, with_rest
-from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
+from nanny_ops.protocol.verdict import CODES, TONES, UPGRADE_REMEDIES, TargetVerdict
 
 #: Kinds of events, and of orders, whose own words do not say what has happened.
 HAPPENED = {
@@ -151,6 +152,10 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
         if verdict.breakage:
             kept = len(headlines)
             lines = [] if patch.outcome == Outcome.ROLLED_BACK and next_steps.goes_on(tx, patch) else lines
+        if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
+            loss = CODES["loss_stays"]
+            first = [loss.sentence, *(verdict.breakage.lines() if verdict.breakage else ()), verdict.lost_data()]
+            happened, lines, kept = "lost a function, which a rollback did not bring back", [loss.remedy], len(first)
     first += explanation.lines(tx, patch.id) if patch else []
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")

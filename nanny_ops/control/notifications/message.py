@@ -43,7 +43,9 @@ class Message(Notification):
 def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message:
     """Return the message about a fleet event and its record; ``address`` is the control plane's."""
     text = event_text.describe(tx, event.team_id, record)
-    made = _message(event.kind, record["at"], rule.severity(record), text.title, text.lines)
+    limit = wording.LONG_LINE if text.headlines else wording.LINE
+    lines = [wording.line(line, limit) for line in text.lines if line]
+    made = _message(event.kind, record["at"], rule.severity(record), text.title, lines)
     gist = "\n".join(made.body.splitlines()[: text.headlines])
     return replace(made, url=address + text.path, gist=gist, data={"seq": event.seq, **record})
 
@@ -74,7 +76,7 @@ def of_sections(
 
 def sample(target_name: str, now: datetime) -> Message:
     """Return a test message."""
-    return _message("test", stamp(now), "info", "Test notification", [f"The target {target_name} works."])
+    return _message("test", stamp(now), "info", "Test notification", [wording.line(f"The target {target_name} works.")])
 
 
 def combine(messages: Sequence[Message]) -> Message:
@@ -90,17 +92,20 @@ def combine(messages: Sequence[Message]) -> Message:
 
 def _message(kind: str, at: str, severity: Severity, title: str, lines: Sequence[str]) -> Message:
     title = wording.line(title)
-    body = "\n".join(wording.line(line) for line in lines if line) or title
+    body = "\n".join(lines) or title
     return Message(id=f"msg-{uuid.uuid4()}", type=kind, timestamp=at, severity=severity, title=title, body=body)
 
 
 def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
-    troubles = [item for section in sections for item in section.items if item.tone in {"bad", "warn"}]
+    items = [item for section in sections for item in section.items]
+    troubles = [item for item in items if item.tone in {"bad", "warn"} or item.headlines]
     names = [f"{item.name} {item.status}" if item.status else item.name for item in troubles]
     lines = [f"- {name}. {''.join(item.lines[:1])}" for name, item in zip(names, troubles, strict=True)]
     lines = lines[:SHORT_ITEMS]
     if troubles:  # each is cut by itself, so that a long one cannot push out the suspect
-        lines[1:1] = troubles[0].lines[1 : troubles[0].headlines]
+        first = troubles[0]
+        advice = [first.advice] if first.headlines and 0 < len(first.advice) <= SHORT_LINE else []  # a cut one misleads
+        lines[1:1] = [*first.lines[1 : first.headlines], *advice]
     lines = [line.strip() if len(line) <= SHORT_LINE else f"{line[: SHORT_LINE - 1]}…" for line in lines]
     lines += [f"and {len(troubles) - SHORT_ITEMS:,} more"] if troubles[SHORT_ITEMS:] else []
     last = [item for section in sections[-1:] for item in section.items[-1:] if item.tone == "plain"]

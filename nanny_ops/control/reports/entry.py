@@ -1,4 +1,4 @@
-"""All that a report says of one target. The full report sorts these parts by topic, and its summary by target."""
+"""All that a report says of one target."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -9,20 +9,27 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
-from nanny_ops.control.patching.failure import failure_history, held_suspects, held_versions, next_steps
+from nanny_ops.control.patching.failure import failure_history, held_suspects, held_versions, next_steps, search_summary
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import arrears, images, results
+from nanny_ops.control.reports.ends import after_tries
+from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
+from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list
-from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.logic.judge import MAX_NAMES
+from nanny_ops.protocol.logic.waiting_updates import waiting_for
+from nanny_ops.protocol.patch_report import RemainingPackage, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.search import STOPS
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, PASSED, SEARCHED, VerdictReason
+from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, TargetVerdict
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: The status of an item for a warning, where the words of its code do not fit one target.
@@ -35,15 +42,29 @@ _DUTIES = {
 _TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "repository_missing", "left_for_node"})
 #: The reasons of a verdict that account for pending security updates.
 FIXES_LEFT = ("security_updates_left", "left_for_node")
+#: The reasons that name packages which a patch has left.
+_LEFT = ("security_updates_left", "updates_withheld")
+#: Why a patch leaves the suspect of another target: it is held, or the canary has gone without it.
+_SPARED = frozenset({"exception", "excluded", "untested", "newer_than_tested"})
+#: The reasons that tell how to take a broken guest back.
+_WAY_BACK = ("state_outside", "restorable")
+#: What a target's item of pending updates comes to, by its status.
+PENDING = {
+    "security updates": "security updates pending",
+    "updates": "updates pending",
+    "image updates": "image updates pending",
+    "unknown": "updates not known",
+}
 #: The patch status by target and name.
 Status = Mapping[tuple[str, str], UpkeepRow]
 
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """A target, whose verdict here leaves out what the admin has held back."""
+    """A target, whose verdict here leaves out the way to its end, and the updates that are held for a known reason."""
 
     target: ReportTarget
+    end: End | None
     #: What has failed, or else each warning.
     troubles: list[ReportItem]
     #: What the next run holds back on it after a failure, or why that leaves it out.
@@ -67,12 +88,46 @@ class Entry:
     is_patched_since: bool
     #: The suspects that are held on it, in words, unless the report has a section on those.
     suspects: str
+    #: Whether its failure has halted the run.
+    has_halted: bool
+    #: Whether it is known to be broken, by this run or an earlier one.
+    needs_repair: bool
 
     @property
     def needs_attention(self) -> bool:
         """Return whether there is something for an admin to do or to read."""
-        is_stuck = self.held_back is not None and bool(self.held_back.advice)
-        return bool(self.troubles) or is_stuck or self.has_open_fixes or self.is_behind
+        has_advice = any(item.advice for item in (self.held_back, self.end.item if self.end else None) if item)
+        return bool(self.troubles) or has_advice or self.has_open_fixes or self.is_behind or self.has_halted
+
+    @property
+    def has_own_item(self) -> bool:
+        """Return whether there is more to say of it than its name in a list."""
+        return bool(self.end or self.troubles or self.held_back)
+
+    @property
+    def is_listed(self) -> bool:
+        """Return whether the full report lists it under its result; after a failure, its own item has all."""
+        return not (self.end or self.held_back or verdict_of(self.target).is_at_least("failed"))
+
+    @property
+    def is_only_held(self) -> bool:
+        """Return whether it goes without a version after a failure, and needs no attention."""
+        return bool(self.held_back or (self.end and self.end.held)) and not self.needs_attention
+
+    @property
+    def is_cleared(self) -> bool:
+        """Return whether it has had tries, of which no hold and nothing to do is left."""
+        return self.end is not None and not (self.is_only_held or self.needs_attention)
+
+    @property
+    def rank(self) -> tuple[bool, int]:
+        """Return its key for sorting, the worst first."""
+        return not self.needs_repair, LEVELS.index(verdict_of(self.target).level)
+
+    @property
+    def pending_words(self) -> str:
+        """Return a few words on its pending updates, if it has any."""
+        return PENDING[self.pending.status] if self.pending else ""
 
 
 def of_targets(
@@ -88,38 +143,72 @@ def of_targets(
     proposed = {hold.order_id for hold in hold_list.proposals(tx, [subject.team_id], now) if not held.items()}
     behind, intended = arrears.behind(tx, subject, targets), results.intended(tx, subject)
     unpatched = schedule_cover.unpatched_by_choice(tx, subject.team_id, now)
+    is_rollout = subject.parent is not None and subject.parent.kind == "rollout"
+    causes = {target.name for target in rollout_halt.causes(tx, subject.parent_id)} if is_rollout else set()
     entries = []
     for judged in targets:
         key = judged.target, judged.name
         row = status.get(key)
         chosen = holds.of(row.guest_id or row.agent_id) if row else Held()
-        verdict = chosen.without(verdict_of(judged))
-        target = replace(judged, verdict=verdict)
+        end, spared = after_tries.of(tx, judged), _left_for_others(tx, judged)
+        verdict = _unexplained(verdict_of(judged), end, {*chosen.security, *(package.name for package in spared)})
+        target = replace(judged, verdict=verdict, result=end.result if end else judged.result)
         if verdict.is_at_least("failed"):
             troubles = [_problem(tx, target, proposed)]
         else:
-            troubles = list(_warnings(tx, target, chosen, holds.days))
+            troubles = list(_warnings(target, chosen, holds.days, held.own.get(key, ())))
+        known_fixes = {*(package.name for package in spared if package.security), *(end.fixes if end else ())}
+        has_fixes = row is not None and open_fixes(row, chosen) > len(known_fixes.difference(chosen.security))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         is_excluded = row is not None and row.guest_id in unpatched
-        has_open_fixes = is_done and not is_excluded and row is not None and open_fixes(row, chosen) > 0
         entries.append(
             Entry(
                 target=target,
+                end=end,
                 troubles=troubles,
-                held_back=held.of_targets.get(key),
+                held_back=held.beyond(key, end.missing) if end else held.of_targets.get(key),
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
-                has_open_fixes=has_open_fixes and not _is_for_next_run(tx, target, row),
+                has_open_fixes=has_fixes and is_done and not is_excluded and not _is_for_next_run(tx, target, row),
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
                 is_excluded=is_excluded,
-                says_next_step=_says_next_step(tx, target),
+                says_next_step=end is None and _says_next_step(tx, target),
                 is_left_alone=row is not None and row.kept_by == "admin",
                 is_patched_since=_is_patched_since(tx, target),
                 suspects="" if held.items() else _suspects(tx, subject.team_id, row),
+                has_halted=target.name in causes and bool(end or troubles),
+                needs_repair=(key in held.damaged and verdict.level != "unknown") or bool(end and end.has_loss),
             )
         )
     return entries
+
+
+def _left_for_others(tx: Tx, target: ReportTarget) -> list[RemainingPackage]:
+    """Return the suspects of other targets that a patch has left, and the updates that only wait for those."""
+    patch = order_store.find(tx, target.order_id) if verdict_of(target).reason(*_LEFT) else None
+    if patch is None or patch.kind != "patch":
+        return []
+    suspects = Suspects.of_team(tx, patch.team_id)
+    foreign = suspects.versions.keys() - suspects.of(status_update.place(tx, patch)).suspects
+    left = restored(patch_store.report_of(tx, patch.id) or {}).left
+    names = {one.name for one in left if (one.name, one.version) in foreign and one.why in _SPARED}
+    names |= waiting_for(names, left)
+    return [package for package in left if package.name in names]
+
+
+def _unexplained(verdict: TargetVerdict, end: End | None, held: set[str]) -> TargetVerdict:
+    """Return a verdict without the reasons that the end of its tries tells, or that are only about held packages."""
+    verdict = after_tries.without_way(verdict)
+    held = held | end.missing if end else held
+    reasons = []
+    for reason in verdict.reasons:
+        is_held = reason.code in _LEFT and len(reason.names) < MAX_NAMES and held.issuperset(reason.names)
+        if not is_held and not (end and reason.code in after_tries.OF_THE_WAY):
+            reasons.append(reason)
+    if reasons == verdict.reasons:
+        return verdict
+    return replace(verdict, level=reasons[0].entry.level if reasons else "success", reasons=reasons)
 
 
 def _is_for_next_run(tx: Tx, target: ReportTarget, row: UpkeepRow | None) -> bool:
@@ -154,8 +243,6 @@ def _suspects(tx: Tx, team_id: str, row: UpkeepRow | None) -> str:
 
 def _says_next_step(tx: Tx, target: ReportTarget) -> bool:
     verdict = verdict_of(target)
-    if verdict.reason(*SEARCHED):
-        return True
     if verdict.breakage is None:
         return False
     patch = order_store.find(tx, target.order_id)
@@ -183,9 +270,10 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     """Return the item of a target that is degraded, unknown or failed; ``proposed`` are orders with a hold."""
     verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
     patch = order_store.find(tx, item.order_id) if verdict.breakage else None
-    snapshot = restored(patch_store.report_of(tx, item.order_id) or {}).snapshot_name()
-    first, advice = verdict.headlines(), verdict.remedy(item.target, item.order_id, snapshot)
-    further, explained = verdict.further(), explanation.lines(tx, item.order_id)
+    report = restored(patch_store.report_of(tx, item.order_id) or {})
+    advice = verdict.remedy(item.target, item.order_id, report.snapshot_name())
+    verdict, last = _split(verdict)
+    first, further, explained = verdict.headlines(), verdict.further(), explanation.lines(tx, item.order_id)
     # The order has the other updates, and the next step their number.
     undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
     if patch is not None and patch.kind == "patch":
@@ -197,11 +285,13 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
                 advice, undone = f"It runs as before{lacks}.", []
                 if next_steps.is_superseded(tx, patch):
                     advice = "The rollback restored it."
+    if is_undone or (verdict.search and verdict.search.rollbacks):
+        advice = f"{advice} {after_tries.intake_advice([report])}".strip()
     if item.order_id in proposed:
         advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
     return replace(
-        item_of(item, *first, *explained, *further, *undone),
+        item_of(item, *first, *explained, *last, *further, *undone),
         status=item.result if status == "failed" else status,
         advice=advice,
         headlines=len(first) + len(explained) if verdict.breakage else 0,
@@ -209,7 +299,26 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     )
 
 
-def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[ReportItem]:
+def _split(verdict: TargetVerdict) -> tuple[TargetVerdict, list[str]]:
+    """Take the way back and the sum of all tries out of a failure's headlines, and return them as lines.
+
+    A chat message cuts headlines, and must not show a command without what that destroys.
+    """
+    lines = [reason.describe() for reason in verdict.reasons if reason.code in _WAY_BACK]
+    verdict = replace(verdict, reasons=[reason for reason in verdict.reasons if reason.code not in _WAY_BACK])
+    record = verdict.search
+    if record is None or verdict.reason("loss_stays"):  # that reason has the sum
+        return verdict, lines
+    if record.rollbacks > 1 or (record.rollbacks and verdict.discarded_seconds is None):
+        verdict = replace(verdict, discarded_seconds=None)
+        lines.append(search_summary.lost_data(record))
+    if verdict.level not in DOWN:
+        lines += [STOPS.get(record.stop, ""), record.detail]
+    return verdict, lines
+
+
+def _warnings(item: ReportTarget, chosen: Held, days: int, held: Collection[str]) -> Iterator[ReportItem]:
+    """Yield an item for each warning; another item says why the packages ``held`` were left."""
     verdict = verdict_of(item)
     if verdict.level not in PASSED:
         return
@@ -221,19 +330,9 @@ def _warnings(tx: Tx, item: ReportTarget, chosen: Held, days: int) -> Iterator[R
         elif reason.code == "security_updates_left" and chosen.overdue:
             lines.append(f"Held back for more than {counted(days, 'day')}: {first_of(chosen.overdue, NAMED)}.")
             advice = "Check whether the hold is still needed."
-        elif reason.code in SEARCHED:
-            yield _searched(tx, item, reason)
-            continue
+        elif reason.code == "security_updates_left" and set(reason.names) <= set(held):
+            lines, advice = [], ""
         yield replace(item_of(item, *lines), status=_DUTIES.get(reason.code, reason.entry.words), advice=advice)
-
-
-def _searched(tx: Tx, item: ReportTarget, reason: VerdictReason) -> ReportItem:
-    """Return the item of a target that has had tries after a failure."""
-    patch, search = order_store.find(tx, item.order_id), verdict_of(item).search
-    broken = [line for line in search.symptom if line not in reason.detail] if search else []
-    explained = found.lines() if patch and (found := explanation.of(tx, patch)) else []
-    lines = [reason.entry.sentence, *broken, reason.detail, *explained]
-    return replace(item_of(item, *lines), status=reason.entry.words, advice=reason.entry.remedy, headlines=len(lines))
 
 
 def _pending(item: ReportTarget, row: UpkeepRow, chosen: Held) -> ReportItem | None:

@@ -43,11 +43,19 @@ class Spared:
         line = f"It {self.charge}, so it is not installed on {join_names(self.names)}."
         return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
 
-    def brief(self) -> ReportItem:
-        """Return its item in the summary."""
-        fix = ", a security fix," if self.is_security_fix else ""
-        name = f"{held_versions.describe([self.version])}{fix} is held back on {join_names(self.names)}"
-        return ReportItem(name=name, lines=[f"It {self.charge}."], path=HOLDS)
+
+def in_brief(spared: Iterable[Spared]) -> Iterator[ReportItem]:
+    """Yield one item of the summary for the versions with the same charge and the same targets."""
+    groups: dict[tuple[str, ...], list[Spared]] = {}
+    for one in spared:
+        groups.setdefault((one.charge, *one.names), []).append(one)
+    for (charge, *names), group in groups.items():
+        versions = held_versions.describe(one.version for one in group)
+        if fixes := sum(one.is_security_fix for one in group):
+            versions += f", with {counted(fixes, 'security fix')}," if group[1:] else ", a security fix,"
+        verb, pronoun = ("are", "Each") if group[1:] else ("is", "It")
+        name = f"{versions} {verb} held back on {join_names(names)}"
+        yield ReportItem(name=name, lines=[f"{pronoun} {charge}."], path=HOLDS)
 
 
 @dataclass
@@ -58,6 +66,19 @@ class HeldItems:
     of_targets: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
     spared: list[Spared] = field(default_factory=list)
     versions: set[Version] = field(default_factory=set)
+    #: The packages that each target leaves after its own failures, and the targets that need repair.
+    own: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    damaged: set[tuple[str, str]] = field(default_factory=set)
+
+    def beyond(self, key: tuple[str, str], told: set[str]) -> ReportItem | None:
+        """Return what the item of a target adds to one that is about the packages ``told``."""
+        item = self.of_targets.get(key)
+        if item is None or item.tone == "bad":
+            return item
+        if earlier := sorted(self.own[key] - told):
+            line = f"Also held back: {join_names(earlier)}; 'nanny-ops hold list' says why, and 'hold remove' ends it."
+            return replace(item, lines=[line])
+        return None
 
     def items(self) -> list[ReportItem]:
         """Return all items."""
@@ -85,6 +106,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
     found = HeldItems(of_targets=_stopped_and_broken(tx, subject, suspects))
+    found.damaged.update(found.of_targets)
     spared: dict[tuple[Version, str], list[str]] = {}
     fixes: set[Version] = set()
     for target in targets:
@@ -96,8 +118,12 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
+        key = target_key.parse(target.target).in_order, target.name
+        found.own[key] = {item.name for item in of_own}
+        if own.damage:
+            found.damaged.add(key)
         for item in _of_target(target, own, of_own, is_left_out=request.continues):
-            found.of_targets[target_key.parse(target.target).in_order, target.name] = item
+            found.of_targets[key] = item
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:

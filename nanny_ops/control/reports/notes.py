@@ -29,6 +29,7 @@ SENTENCES = {
     # A full stop would become a part of the last link.
     "release_notes": "Release notes: {names}",
     "restarted": "Restarted {names}.",
+    "clients_restarted": "Restarted in the guests that use it: {names}.",
     "applied_changes": "The reboot has applied pending changes of Proxmox VE: {names}.",
     "pending_changes": "The required reboot will apply pending changes of Proxmox VE: {names}.",
     "to_restart": "Restart required: {names}.",
@@ -51,6 +52,11 @@ SENTENCES = {
 }
 #: The reasons to leave an application that are worth a sentence, and that no verdict has said.
 _QUIET = WHY_NOT_UPDATED.keys() - TROUBLE - {"current", "only_packages"}
+#: The facts of a patch that stay true after a later one.
+_LASTING = frozenset(
+    {"applications", "images", "image_versions", "release_notes", "restarted", "clients_restarted", "applied_changes"}
+    | {"changed", "untested_installed", "major_version", "overwritten", "node_mismatch", "driver_update", "conffiles"}
+)
 _LEFT = {"tested_gone": "tested_gone", "untested": "untested_left", "newer_than_tested": "untested_left"}
 
 
@@ -85,6 +91,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         "images_held": _images(report, "exception", "suspect"),
         "too_new": _images(report, "too_new"),
         "restarted": list(report.restarted),
+        "clients_restarted": [f"{unit} on {one.name}" for one in report.clients for unit in one.restarted],
         "applied_changes": list(report.applied_changes),
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
         "to_restart": [] if rebooted else report.to_restart(),
@@ -100,6 +107,16 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
             kind = "unrehearsed_left"
         named.setdefault(kind, []).append(package.name)
     return facts | {kind: named[kind] for kind in SENTENCES if named.get(kind)}
+
+
+def with_earlier(facts: Facts, earlier: Sequence[PatchReport]) -> Facts:
+    """Return the facts of a target's last patch with those of the other tries that it has kept."""
+    merged = dict(facts)
+    for report in earlier:
+        for kind, names in of(report, rebooted=False, rechecked=None).items():
+            if kind in _LASTING:
+                merged[kind] = list(dict.fromkeys([*merged.get(kind, ()), *names]))
+    return {kind: merged[kind] for kind in SENTENCES if kind in merged}
 
 
 def _images(report: PatchReport, *whys: str) -> list[str]:

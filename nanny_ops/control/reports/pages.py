@@ -14,6 +14,7 @@ from nanny_ops.control.reports import api as report_api
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.reports.ends import after_tries
 from nanny_ops.control.reports.target_item import verdict_of
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import TONE_OF, last_night
@@ -71,5 +72,6 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
         return ListedResult("bad", state) if is_trouble else ListedResult("plain", "nothing was patched")
     targets.sort(key=lambda item: verdicts.LEVELS.index(verdict_of(item).level))
     counts = [f"{number:,} {result}" for result, number in Counter(item.result for item in targets).items()]
-    words = dict.fromkeys([*counts, *verdicts.remarks(map(verdict_of, targets))])
-    return ListedResult(verdict_of(targets[0]).tone, ", ".join(words))
+    ends = [after_tries.without_way(verdict_of(item)) for item in targets]
+    words = dict.fromkeys([*counts, *verdicts.remarks(ends)])
+    return ListedResult(verdicts.TONES[verdicts.worst(verdicts.count(ends))], ", ".join(words))

@@ -63,11 +63,14 @@ def remarks(group: Sequence[ReportTarget]) -> list[str]:
     return notes.sentences(facts)
 
 
-def _item(item: ReportTarget) -> ReportItem:
+def all_notes(item: ReportTarget) -> str:
+    """Return all facts of a target in one line, the routine ones too."""
     said = ["Rebooted."] if item.rebooted else []
-    said += [f"{words.capitalize()}." for words in verdict_of(item).marks()]
-    said += [*notes.sentences(item.facts), item.reason if item.result in DONE else ""]
-    return item_of(item, *package_lines(item.security, item.others, item.removed), " ".join(said))
+    return " ".join([*said, *notes.sentences(item.facts), item.reason if item.result in DONE else ""]).strip()
+
+
+def _item(item: ReportTarget) -> ReportItem:
+    return item_of(item, *package_lines(item.security, item.others, item.removed), all_notes(item))
 
 
 def _protection(targets: Sequence[ReportTarget]) -> str:

@@ -1,4 +1,4 @@
-"""A report in full, by topic, and its summary, by target."""
+"""A report in full, and its summary. In both, a target with a failure has one item."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -27,13 +27,13 @@ from nanny_ops.control.reports import (
 from nanny_ops.control.reports import entry as report_entry
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.entry import Entry, Status
 from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, verdict_of
-from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
@@ -51,7 +51,7 @@ from nanny_ops.protocol.report import (
 )
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.verdict import LEVELS, Tone
+from nanny_ops.protocol.verdict import Tone
 
 ATTENTION = "Needs attention"
 #: States of a run or its parent that need attention: the word for the title, its tone, and what to do.
@@ -75,9 +75,8 @@ class _Parts:
     """What both forms of a report are made of."""
 
     entries: list[Entry]
-    #: What has stopped the work as a whole, and the names of the targets whose failures have halted it.
+    #: What has stopped the work as a whole.
     stops: list[ReportItem]
-    causes: set[str]
     held: HeldItems
     overdue: list[ReportItem]
     cves: list[ReportItem]
@@ -152,10 +151,7 @@ def _gather(
     status, held = _status(tx, reader, now), held_back.find(tx, subject)
     holds = ChosenHolds(tx, [subject.team_id], settings, now)
     entries = report_entry.of_targets(tx, subject, targets, status, held, holds, now)
-    is_rollout = subject.parent is not None and subject.parent.kind == "rollout"
-    failed = {target.name for target in rollout_halt.causes(tx, subject.parent_id)} if is_rollout else set()
-    causes = {entry.target.name for entry in entries if entry.troubles} & failed
-    patches = [child for child in children if child.mode == "apply" and child.outcome in {Outcome.OK, Outcome.PARTIAL}]
+    patches = _kept(targets, children)
     findings = finding_service.find(tx, [subject.team_id], now, "open")
     backed_up = _backed_up(targets, patches, status)
     findings = [finding for finding in findings if not _is_outdated(finding, backed_up)]
@@ -163,8 +159,9 @@ def _gather(
     without_updaters = [item for item in targets if item.order_id not in asked]  # the others have said it
     return _Parts(
         entries=entries,
-        stops=held_back.with_outlook(tx, subject, _stops(tx, subject, is_told=bool(causes))),
-        causes=causes,
+        stops=held_back.with_outlook(
+            tx, subject, _stops(tx, subject, is_told=any(entry.has_halted for entry in entries))
+        ),
         held=held,
         overdue=list(arrears.overdue_cves(tx, reader, settings, now)),
         cves=list(gains.items(tx, subject.team_id, patches)),
@@ -180,13 +177,20 @@ def _gather(
     )
 
 
+def _kept(targets: Sequence[ReportTarget], children: Sequence[Child]) -> list[Child]:
+    """Return the patches whose updates are installed; the outcome of a try does not show a later rollback."""
+    kept = {child.id for child in children if child.mode == "apply" and child.outcome in {Outcome.OK, Outcome.PARTIAL}}
+    for record in filter(None, (verdict_of(item).search for item in targets)):
+        kept -= {one.order_id for one in record.tries if one.is_rolled_back}
+        kept |= {one.order_id for one in record.kept}
+    return [child for child in children if child.id in kept]
+
+
 def _summary(parts: _Parts) -> list[ReportSection]:
     """Return the sections of the summary; the first has what needs attention, and may be empty."""
     entries, stops = parts.entries, parts.stops
-    halt = stops[0] if parts.causes and stops else None
-    of_targets = report_summary.attention(entries, halt, parts.causes)
-    # What a patch broke comes first, also before what has stopped the work.
-    attention = sorted([*(stops[1:] if halt else stops), *of_targets], key=lambda item: not item.headlines)
+    halt = stops[0] if stops and any(entry.has_halted for entry in entries) else None
+    attention = _with_stops(report_summary.attention(entries, halt), stops[1:] if halt else stops, entries)
     closed = [gains.brief(item) for item in parts.cves if item.tone == "ok"]
     also = [
         *report_summary.untouched(entries),
@@ -211,14 +215,18 @@ def _summary(parts: _Parts) -> list[ReportSection]:
 
 def _in_full(parts: _Parts) -> list[ReportSection]:
     """Return the sections of the full report, whose headings programs may read."""
-    targets = [entry.target for entry in parts.entries]
-    pending = sorted((entry.pending for entry in parts.entries if entry.pending), key=lambda item: item.tone != "warn")
+    listed = [entry for entry in parts.entries if entry.is_listed]
+    targets = [entry.target for entry in listed]
+    pending = sorted((entry.pending for entry in listed if entry.pending), key=lambda item: item.tone != "warn")
     still_open = [item for item in parts.cves if item.status == gains.STILL_OPEN]
     changed = patched.section(targets)
+    if cleared := [own_item.full(entry) for entry in parts.entries if entry.is_cleared]:
+        changed = replace(changed, items=cleared + changed.items, brief=changed.brief and cleared + changed.brief)
     sections = {
         ATTENTION: _attention(parts),
         held_back.HEADING: [
-            *(item for item in parts.held.items() if not item.advice),
+            *(own_item.full(entry) for entry in parts.entries if entry.is_only_held),
+            *(one.item() for one in parts.held.spared),
             *report_summary.chosen(parts.entries),
         ],
         gains.HEADING: [item for item in parts.cves if item not in still_open],
@@ -240,15 +248,22 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
 
 
 def _attention(parts: _Parts) -> list[ReportItem]:
-    """Return what needs attention in the full report, with an item for each trouble of each target."""
-    entries = sorted(parts.entries, key=lambda entry: LEVELS.index(verdict_of(entry.target).level))
-    troubles = [item for entry in entries for item in entry.troubles]
-    found = sorted([*parts.stops, *troubles], key=lambda item: not item.headlines)
-    if waiting := [entry.target for entry in entries if entry.has_open_fixes]:
+    """Return what needs attention in the full report."""
+    entries = sorted((entry for entry in parts.entries if entry.needs_attention), key=lambda entry: entry.rank)
+    found = _with_stops([own_item.full(entry) for entry in entries if entry.has_own_item], parts.stops, entries)
+    plain = [entry for entry in entries if not entry.has_own_item]
+    if waiting := [entry.target for entry in plain if entry.has_open_fixes]:
         hosts = sum(item.target == "host" for item in waiting)
         found.append(replace(_waiting([item.name for item in waiting], hosts), advice="See why, and install them."))
-    found += [item for item in parts.held.items() if item.advice]
-    return [*found, *arrears.unpatched([entry.target for entry in entries if entry.is_behind]), *parts.overdue]
+    return [*found, *arrears.unpatched([entry.target for entry in plain if entry.is_behind]), *parts.overdue]
+
+
+def _with_stops(items: list[ReportItem], stops: list[ReportItem], entries: Sequence[Entry]) -> list[ReportItem]:
+    """Put what has stopped the work after the targets that are broken or that a patch broke, and before the others."""
+    broken = {entry.target.name for entry in entries if entry.needs_repair}
+    first = [at for at, item in enumerate(items, 1) if item.name in broken or (item.headlines and item.tone == "bad")]
+    at = max(first, default=0)
+    return [*items[:at], *stops, *items[at:]]
 
 
 def _status(tx: Tx, reader: Person, now: datetime) -> Status:
@@ -267,7 +282,7 @@ def _zone(tx: Tx, subject: Subject) -> tzinfo | None:
 
 def _title(subject: Subject, parts: _Parts) -> str:
     """Return what went wrong, then what went well, then what remains; what the admin has chosen is not counted."""
-    targets = [entry.target for entry in parts.entries if not entry.left_out]
+    targets = [entry.target for entry in parts.entries if not (entry.left_out or _is_broken_otherwise(entry))]
     counts = Counter(item.result for item in targets)
     others = [result for result in Result if result not in (*_GOOD, Result.UNCHANGED)]
     failed, unfinished = others[: others.index(Result.STILL_RUNNING)], others[others.index(Result.STILL_RUNNING) :]
@@ -281,16 +296,24 @@ def _title(subject: Subject, parts: _Parts) -> str:
         return [text for text in found if text.partition(" ")[2] not in set(Result)]
 
     words = [*remarks("bad"), *numbers(failed), *numbers(_GOOD), *numbers(unfinished), *remarks("warn", "plain")]
+    if broken := sum(map(_is_broken_otherwise, parts.entries)):
+        words.insert(0, f"{counted(broken, 'needs', 'need')} repair")
     if found := sum(entry.has_open_fixes for entry in parts.entries if entry.target.result == Result.CHECKED):
         words.append(f"{found:,} with security updates")
     if not words and counts:
         words.append("nothing to install")
-    if (versions := parts.held.versions) and not counts[Result.ROLLED_BACK]:
+    versions = parts.held.versions.union(*(entry.end.held for entry in parts.entries if entry.end))
+    if versions and not counts[Result.ROLLED_BACK]:
         named = counted(len(versions), "version") if len(versions) > 1 else held_versions.describe(versions)
         words.append(f"{named} held back")
     stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
     nothing = "nothing was patched" if parts.stops else "nothing to patch"
     return f"{subject.name}{stop}: {', '.join(words) or nothing}"
+
+
+def _is_broken_otherwise(entry: Entry) -> bool:
+    """Return whether a target needs repair although no patch of this run has broken it."""
+    return entry.needs_repair and verdict_of(entry.target).level != "degraded"
 
 
 def _lead(
@@ -313,6 +336,8 @@ def _lead(
         verdict = "Nothing in this run needs attention."
     if attention and (since := [entry.target.name for entry in parts.entries if entry.is_patched_since]):
         verdict = f"{counted(len(attention), 'item')} needed attention. Patched since: {first_of(since, NAMED)}."
+    if broken := [entry.target.name for entry in parts.entries if entry.needs_repair]:
+        verdict += f" To repair: {first_of(broken, NAMED)}."
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
     remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
     return f"{period}. {verdict} {remains} {note}"
@@ -406,6 +431,7 @@ def _section(section: ReportSection, zone: tzinfo | None) -> ReportSection:
 
 
 def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
-    lines = [wording.line(wording.with_local_times(text, zone)) for text in item.lines if text.strip()]
+    limit = wording.LONG_LINE if item.headlines or item.tone == "bad" else wording.LINE
+    lines = [wording.line(wording.with_local_times(text, zone), limit) for text in item.lines if text.strip()]
     name, place, suspect = map(wording.line, (item.name, item.place, item.suspect))
     return replace(item, name=name, place=place, suspect=suspect, lines=lines)

@@ -83,6 +83,8 @@ class _Facts:
     #: After tries: the patch and the reboot that tell how it is now, and the other patches whose updates it has kept.
     decisive: Sequence[str] = ()
     kept: Sequence[str] = ()
+    #: Whether one of those others has had a reboot.
+    was_rebooted: bool = False
 
 
 def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[ReportTarget]:
@@ -101,11 +103,8 @@ def of_subject(tx: Tx, subject: Subject, children: Sequence[Child]) -> list[Repo
     ids += [key for facts in found.values() for key in facts.kept]
     changes, details = report_store.changes(tx, ids), report_store.details(tx, ids)
     results = [
-        _to_target(
-            facts, [one for key in (*facts.kept, order_id) for one in changes.get(key, [])], details.get(order_id, {})
-        )
+        _to_target(facts, changes, details)
         for facts in found.values()
-        for order_id in [facts.patch.id if facts.patch else ""]
         if facts.patch or facts.reboot or facts.state != "succeeded"
     ]
     return results + _left_out(tx, subject, {(item.target, item.name) for item in results})
@@ -151,6 +150,7 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
         if row.search and row.state not in {"pending", "running"}:
             facts.decisive = [row.orders.patch, row.orders.reboot]
             facts.kept = [one.order_id for one in row.search.kept if one.order_id != row.orders.patch]
+            facts.was_rebooted = any(one.reboot for one in row.orders.rounds if one.patch in facts.kept)
         yield row.target if is_host else f"{row.scope}/{row.target}", facts
 
 
@@ -195,7 +195,9 @@ def _verdict(facts: _Facts) -> TargetVerdict:
     return judge(Facts(state="running" if facts.patch and facts.patch.status == Status.RUNNING else "pending"))
 
 
-def _to_target(facts: _Facts, changes: Sequence[Change], details: Mapping[str, Any]) -> ReportTarget:
+def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: Mapping[str, Any]) -> ReportTarget:
+    patch_id = facts.patch.id if facts.patch else ""
+    changes = [change for key in (*facts.kept, patch_id) for change in changes_of.get(key, ())]
     patch, (security, others, removed) = facts.patch, packages(changes)
     result = _result(facts, changed=bool(changes))
     rebooted = facts.reboot is not None and facts.reboot.outcome in GOOD
@@ -205,8 +207,17 @@ def _to_target(facts: _Facts, changes: Sequence[Change], details: Mapping[str, A
     by_order = by_order and facts.step != "probe"
     outcome, reason = (last.outcome or "", last.reason) if last and by_order else (facts.outcome, facts.reason)
     is_kept = patch is not None and patch.mode == "apply" and patch.outcome in GOOD and result != Result.ROLLED_BACK
+    search = _verdict(facts).search
+    is_kept = is_kept or (
+        search is not None and any(one.order_id == patch_id and one.result == "repaired" for one in search.kept)
+    )
+    # A last try that had nothing to install has neither a snapshot nor a check to tell of.
+    *earlier, newest = facts.kept if facts.kept and patch_id not in changes_of else (*facts.kept, patch_id)
     rechecked = facts.rechecked if changes else None
-    noted = notes.of(restored(details), rebooted=rebooted, rechecked=rechecked) if is_kept else {}
+    noted = notes.of(restored(details.get(newest, {})), rebooted=rebooted, rechecked=rechecked) if is_kept else {}
+    noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
+    if _verdict(facts).reason("loss_stays"):  # its last check has compared it with a state that had the loss
+        noted.pop("checked", None)
     return ReportTarget(
         name=facts.name,
         target=facts.target,
@@ -218,7 +229,7 @@ def _to_target(facts: _Facts, changes: Sequence[Change], details: Mapping[str, A
         security=security,
         others=others,
         removed=removed,
-        rebooted=rebooted,
+        rebooted=rebooted or facts.was_rebooted,
         unprotected=(patch and patch.unprotected) or "",
         lost=(patch and patch.lost) or "",
         notes=notes.sentences(noted),

@@ -4,42 +4,34 @@ Nothing that needs attention or is unknown is left out; it may only be counted w
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from nanny_ops.control.reports import arrears, patched
-from nanny_ops.control.reports.entry import FIXES_LEFT, Entry
-from nanny_ops.control.reports.held_back import Spared
+from nanny_ops.control.reports import patched
+from nanny_ops.control.reports.ends import own_item
+from nanny_ops.control.reports.entry import PENDING, Entry
+from nanny_ops.control.reports.held_back import Spared, in_brief
 from nanny_ops.control.reports.results import Result
-from nanny_ops.control.reports.target_item import item_of, names_of, verdict_of
+from nanny_ops.control.reports.target_item import names_of
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.finding import Finding, headline
 from nanny_ops.protocol.report import MAX_ITEMS, ReportItem, shorten_items
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.verdict import LEVELS
 
 #: Packages and findings that a line names, and reasons for one result that get lines of their own.
 NAMED = 3
-#: What a target's item of pending updates comes to, by its status.
-_PENDING = {
-    "security updates": "security updates pending",
-    "updates": "updates pending",
-    "image updates": "image updates pending",
-    "unknown": "updates not known",
-}
 _LEFT_OUT = {"excluded": "Not selected", "stopped": "Not running", "gone": "Gone"}
 
 
-def attention(entries: Sequence[Entry], halt: ReportItem | None, causes: Collection[str]) -> list[ReportItem]:
+def attention(entries: Sequence[Entry], halt: ReportItem | None) -> list[ReportItem]:
     """Return an item for each target that needs attention, the worst first, and one for all with the same trouble.
 
-    ``halt`` is told with the first of the targets that have caused it, whose names are ``causes``.
+    ``halt`` is told with the first of the targets that have caused it.
     """
-    troubled = [entry for entry in entries if entry.needs_attention]
-    troubled.sort(key=lambda entry: LEVELS.index(verdict_of(entry.target).level))
-    items = [_trouble(entry) for entry in troubled]
+    troubled = sorted((entry for entry in entries if entry.needs_attention), key=lambda entry: entry.rank)
+    items = [own_item.brief(entry) for entry in troubled]
     if halt is not None:
-        at = next(at for at, item in enumerate(items) if item.name in causes)
+        at = next(at for at, entry in enumerate(troubled) if entry.has_halted)
         line = f"This has halted the run. {halt.advice}"
         items[at] = replace(items[at], lines=[*items[at].lines, line])
     return _merged(list(zip(troubled, items, strict=True)))
@@ -47,18 +39,18 @@ def attention(entries: Sequence[Entry], halt: ReportItem | None, causes: Collect
 
 def held_back(entries: Sequence[Entry], spared: Sequence[Spared]) -> list[ReportItem]:
     """Return what the schedule holds back, as far as the items that need attention do not say it."""
-    own = [(entry, _held(entry, entry.held_back)) for entry in entries if entry.held_back and not entry.needs_attention]
-    told = {entry.target.name for entry in entries if entry.needs_attention and entry.troubles}
-    return _merged(own) + [one.brief() for one in spared if not told.issuperset(one.names)]
+    own = [(entry, own_item.brief(entry)) for entry in entries if entry.is_only_held]
+    return [*_merged(own), *in_brief(spared)]
 
 
 def done(entries: Sequence[Entry], closed: Sequence[ReportItem]) -> list[ReportItem]:
     """Return what was installed, with the CVEs that are ``closed``, and the patched targets that have no other item."""
     changed = [entry for entry in entries if entry.target.result in patched.CHANGED]
+    cleared = _merged([(entry, own_item.brief(entry)) for entry in entries if entry.is_cleared])
     if not changed:
-        return []
+        return cleared
     groups = patched.groups((entry.target, _after_patch(entry)) for entry in changed if _is_plain(entry))
-    return [*groups, patched.totals([entry.target for entry in changed]), *closed]
+    return [*cleared, *groups, patched.totals([entry.target for entry in changed]), *closed]
 
 
 def checked(entries: Sequence[Entry]) -> list[ReportItem]:
@@ -68,7 +60,7 @@ def checked(entries: Sequence[Entry]) -> list[ReportItem]:
     for entry in filter(_is_plain, found):
         target = entry.target
         word = "updates pending" if target.security or target.others or target.removed else "no updates"
-        groups.setdefault(_pending(entry) or word, []).append(entry)
+        groups.setdefault(entry.pending_words or word, []).append(entry)
     items = [ReportItem(name=_names(group), status=word) for word, group in groups.items()]
     packages = patched.packages([entry.target for entry in found])
     return [*items, ReportItem(name=packages)] if packages else items
@@ -89,9 +81,9 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
             reason = target.reason if reasons[target.result] <= NAMED else "The full report has the reasons."
             groups.setdefault((target.result.capitalize(), reason), []).append(entry)
     for (label, reason), group in groups.items():
-        words = Counter(filter(None, map(_pending, group)))
+        words = Counter(entry.pending_words for entry in group if entry.pending)
         if label != "Nothing to install":  # other updates are pending as a matter of course
-            del words[_PENDING["updates"]]
+            del words[PENDING["updates"]]
         remarks = [f"{word} on {number:,}" if group[1:] else word for word, number in words.items()]
         remark = f" ({', '.join(remarks)})" if remarks else ""
         yield ReportItem(name=f"{label}: {_names(group)}{remark}", lines=[reason])
@@ -126,43 +118,6 @@ def findings(by_kind: Sequence[Sequence[Finding]]) -> Iterator[ReportItem]:
         yield ReportItem(name=f"{total} open. {'; '.join(titles[:NAMED])}{more}", tone="warn", path="/console/findings")
 
 
-def _trouble(entry: Entry) -> ReportItem:
-    """Return all that is to be said of a target that needs attention."""
-    target, parts = entry.target, list(entry.troubles)
-    verdict = verdict_of(target)
-    if entry.held_back and (entry.held_back.advice or not entry.says_next_step):
-        parts.append(entry.held_back)
-    if entry.has_open_fixes:
-        status, advice = _PENDING["security updates"], "See why, and install them."
-        parts.append(replace(item_of(target), status=status, tone="warn", advice=advice, path="/console/updates"))
-    if entry.is_behind:
-        parts.append(replace(item_of(target, arrears.BEHIND), tone="warn", advice=arrears.ADVICE))
-    lines = [line for part in parts for line in part.lines]
-    if target.result in patched.CHANGED:
-        lines += patched.remarks([target])
-    is_told = target.result == Result.ROLLED_BACK or entry.has_open_fixes or verdict.reason(*FIXES_LEFT)
-    if entry.pending and entry.pending.tone == "warn" and not is_told:
-        lines.append(f"Pending: {entry.pending.lines[0]}")
-    elif entry.pending and entry.pending.status == "unknown" and verdict.tone != "bad":
-        lines.append(entry.pending.lines[0])
-    return replace(
-        parts[0],
-        place=item_of(target).place,
-        status=", ".join(dict.fromkeys(part.status for part in parts)),
-        lines=list(dict.fromkeys(lines)),
-        advice=" ".join(dict.fromkeys(part.advice for part in parts if part.advice)),
-    )
-
-
-def _held(entry: Entry, item: ReportItem) -> ReportItem:
-    """Return the item of a target on which versions are held back, with what this run has done to it."""
-    target = entry.target
-    status = item.status if target.result == Result.UNCHANGED else f"{target.result}, {item.status}"
-    if entry.pending and entry.pending.status != "updates":  # what is held back is pending as a matter of course
-        status += f", {_pending(entry)}"
-    return replace(item, status=status, lines=[*item.lines, *patched.remarks([target])])
-
-
 def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
     """Return one item for those that say the same; advice that names the order of each gives way to their pages."""
     groups: dict[tuple[str, ...], list[tuple[Entry, ReportItem]]] = {}
@@ -186,15 +141,11 @@ def _merged(pairs: Sequence[tuple[Entry, ReportItem]]) -> list[ReportItem]:
 
 
 def _is_plain(entry: Entry) -> bool:
-    return not (entry.needs_attention or entry.held_back)
-
-
-def _pending(entry: Entry) -> str:
-    return _PENDING[entry.pending.status] if entry.pending else ""
+    return not (entry.needs_attention or entry.has_own_item)
 
 
 def _after_patch(entry: Entry) -> str:
-    pending = _pending(entry)
+    pending = entry.pending_words
     return f"{pending} (held back: {entry.suspects})" if pending and entry.suspects else pending
 
 

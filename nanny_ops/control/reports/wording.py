@@ -15,6 +15,8 @@ from nanny_ops.protocol.text.redaction import masked
 
 #: Characters of a line.
 LINE = 500
+#: Those of a line on a failure, which may have a command and all that the command destroys.
+LONG_LINE = 2000
 #: Windows of a team that decide about its time zone.
 MAX_WINDOWS = 100
 #: Characters that reorder the text after them.
@@ -22,10 +24,10 @@ _REORDERING = re.compile("[\u202a-\u202e\u2066-\u2069]")
 _UTC_TIME = re.compile(r"\b(\d{4}-\d\d-\d\d[T ]\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b")
 
 
-def line(text: str) -> str:
+def line(text: str, limit: int = LINE) -> str:
     """Return a text as one line of bounded length, without control characters and known secrets."""
     clean = masked(_REORDERING.sub("\ufffd", plain(" ".join(text.split()))).encode()).decode(errors="replace")
-    return clean if len(clean) <= LINE else f"{clean[: LINE - 1]}…"
+    return clean if len(clean) <= limit else f"{clean[: limit - 1]}…"
 
 
 def zone_of(tx: Tx, team_id: str, window_id: str = "") -> tzinfo | None:

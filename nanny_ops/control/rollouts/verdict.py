@@ -7,13 +7,16 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import search_summary
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import summary
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.verdict import DOWN, PASSED, TONES, TargetVerdict, VerdictReason
 
 
@@ -91,7 +94,9 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     if (record := target.search) is None:
         return verdict
     if target.orders.rounds and target.state not in {"pending", "running"}:
-        verdict = summary.added_to(verdict, record, _discarded_settings(tx, target))
+        verdict = search_summary.added_to(
+            verdict, record, [*_discarded_settings(tx, target), *_unwell_clients(tx, target, record)]
+        )
     return replace(verdict, search=record)
 
 
@@ -103,3 +108,15 @@ def _discarded_settings(tx: Tx, target: Target) -> list[VerdictReason]:
         if found is not None and orders.patch != target.orders.patch:
             return [found]
     return []
+
+
+def _unwell_clients(tx: Tx, target: Target, record: SearchRecord) -> list[VerdictReason]:
+    """Return the clients that another try has left unwell; a later one compares them with that state, and passes."""
+    unwell: dict[str, str] = {}
+    for one in record.tries:
+        for client in restored(patch_store.report_of(tx, one.order_id) or {}).clients:
+            if client.result == "unwell" and one.order_id != target.orders.patch:
+                unwell[client.name] = f"{client.name}: {client.reason}"
+            elif client.result in {"unwell", "restarted"}:  # the verdict has it already, or it works again
+                unwell.pop(client.name, None)
+    return [VerdictReason(code="client_unwell", names=[*unwell], detail=" ".join(unwell.values()))] if unwell else []

@@ -20,6 +20,7 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
+from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
@@ -47,8 +48,9 @@ def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
 
 
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
-    """Return a verdict without the node's suspect if clones have found the guilty version, which may be another."""
-    return without_suspect(verdict) if verdict.breakage and _guilty(tx, patch) else verdict
+    """Return a verdict without the node's suspect if tries have found the guilty version, which may be another."""
+    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven_instead(tx, patch, verdict.breakage.package))
+    return without_suspect(verdict) if is_outdated else verdict
 
 
 def without_suspect(verdict: TargetVerdict) -> TargetVerdict:
@@ -76,20 +78,26 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if guilty := _guilty(tx, patch):
         found.append(held_versions.proof(guilty, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED))
+    elif proven := _proven_instead(tx, patch, verdict.breakage.package):
+        found += held_versions.causes(proven)
     elif not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
             found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")
         else:
             why = "it was the only update" if len(ranking.versions) == 1 else CERTAINTY.get(ranking.why, "a guess")
             found.append(f"Suspect: {held_versions.describe(ranking.likeliest)} ({why}).")
-    return [*found, *_overwritten(tx, patch)]
+    if spec.follows:
+        found.append(f"This patch is a try after {spec.follows}; the tries that have passed stay installed.")
+    return [*found, *overwritten(tx, patch)]
 
 
 def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
     """Return the failure that a try has followed, and its cause; a guest's last patch is often such a try."""
     first = order_store.find(tx, spec.follows)
     breakage = without_suspect(patch_verdict.of(first)).breakage if first else None
-    lines = [f"This patch is a try after {spec.follows}.", *(breakage.lines() if breakage else ())]
+    lines = [f"This patch is a try after {spec.follows}."]
+    if broken := breakage.lines() if breakage else []:
+        lines += [f"After that patch: {broken[0]}", *broken[1:]]
     if spec.guilty:
         broke_clone = first is not None and first.outcome == Outcome.REHEARSAL_FAILED
         return [*lines, held_versions.proof(spec.guilty, broke_clone=broke_clone)]
@@ -146,7 +154,15 @@ def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
     return [version for version in own.guilty if version in tried]
 
 
-def _overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
+def _proven_instead(tx: Tx, patch: StoredOrder, suspect: str) -> dict[Version, Proof]:
+    """Return the versions of a failed patch that tries have proven guilty, unless the node's suspect is among them."""
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.search.proven else []
+    proven = {version: own.proof_of(version) for version in tried if version in own.search.proven}
+    return {} if len(tried) == 1 or any(name == suspect for name, _ in proven) else proven
+
+
+def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:
     """Return a sentence on the owner's changes that a patch has replaced, which may be what broke the target."""
     cautions = restored(patch_store.report_of(tx, patch.id) or {}).cautions_of(OVERWRITTEN)
     if not cautions:

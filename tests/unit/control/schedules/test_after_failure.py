@@ -50,7 +50,8 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     assert (fleet.begun()[0], fleet.pending()) == ("shop", {"shop": [*LIBS, "shop"]})
     assert commands(fleet) == ["nanny-ops hold add shop --guest 100 --reason '2 was rolled back on shop' --days 7"]
     assert "Held back after a failure: shop 2 on shop." in described(fleet)
-    reports = [first, fleet.night(), fleet.night()]
+    assert (first.count("Suspect"), "the next run holds back shop 2" in first) == (1, True)
+    reports = [fleet.night(), fleet.night()]
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)
     assert all("Suspected of having broken it: shop 2." in text for text in reports)
     fleet.publish("shop")
@@ -157,7 +158,7 @@ def test_bisection_on_a_single_guest_finds_the_breaking_package(
     assert culprit in held
     assert len(guest.rollbacks) <= MAX_FAILURES
     assert held == [culprit] or (len(held) == 2 and "the search has ended" in reports[-1])
-    assert all("updates held back" in text for text in reports)
+    assert all("updates held back" in text or "the next run holds back" in text for text in reports)
 
 
 def test_a_guest_that_every_patch_breaks_is_left_to_an_admin(database: Database, now: datetime) -> None:

@@ -19,7 +19,7 @@ from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.logic import careful
-from nanny_ops.protocol.patch_report import SavedEvidence, ServiceChange, Suspect, Watch
+from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.report import WorkReport
 from tests.fakes.simulated_fleet import PERSON, Job
 from tests.support.tree import ROOT
@@ -31,12 +31,17 @@ UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
 class Fleet(ScheduledFleet):
-    """A guest has no updates after a successful patch."""
+    """A guest has no updates after a successful patch, and one that was rolled back passes without its suspect."""
 
     def finish(self, tx: Tx, job: Job) -> None:
         super().finish(tx, job)
         if job.kind == "apply" and job.machine.outcome == "ok":
             job.machine.packages = {}
+        elif job.kind == "apply":
+            shop = job.machine
+            left = [RemainingPackage(name="shop", version=shop.packages.pop("shop"), why="exception", security=False)]
+            shop.outcome, shop.service_changes = "ok", []
+            shop.reported = shop.probed = {"watch": Watch(result="healthy"), "left": left}
 
 
 def play(fleet: Fleet) -> WorkReport:
@@ -45,7 +50,7 @@ def play(fleet: Fleet) -> WorkReport:
     wiki.packages = {"openssl": "3.0.17-1", "tzdata": "2025b-1"}
     wiki.reported = {"restarted": ["nginx.service"], "watch": Watch(result="healthy")}
     wiki.probed = {"watch": Watch(result="healthy")}
-    shop.packages, shop.outcome = {"shop": "2.4.0"}, "rolled_back"
+    shop.packages, shop.outcome = wiki.packages | {"shop": "2.4.0"}, "rolled_back"
     shop.service_changes = [
         ServiceChange(kind="service", name="shop.service", how="failed", lost=True, text="shop.service has failed")
     ]
@@ -70,7 +75,7 @@ def test_the_readme_shows_the_report_as_the_command_prints_it(
     database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     report = play(Fleet(database, now - timedelta(hours=1)))
-    assert {target.name: target.result for target in report.targets} == {"wiki": "patched", "shop": "rolled back"}
+    assert {target.name: target.result for target in report.targets} == {"wiki": "patched", "shop": "patched"}
     client = SimpleNamespace(url="https://ops.example.com:8443", reports=lambda _: [report], report=lambda _: report)
     monkeypatch.setattr(report_command, "connect", lambda: nullcontext(client))
     printed = UUID.sub("...", CliRunner().invoke(report_command.app, [], catch_exceptions=False).stdout)

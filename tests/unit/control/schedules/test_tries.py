@@ -193,7 +193,7 @@ def test_after_a_loss_that_outlasts_the_rollback_all_is_installed_and_the_loss_i
     fleet = make("wiki", kind=LosesByItself)
     target = night(fleet)
     assert (target.state, target.needs_repair, fleet.pending(), fleet.suspects()) == ("succeeded", False, {}, {})
-    assert "its updates are not the cause. app.service has failed" in fleet.morning_report()
+    assert "not the cause. It got 8 updates, with 2 security fixes. app.service has failed" in fleet.morning_report()
 
 
 def test_a_canary_whose_installation_was_repaired_keeps_no_guest_from_its_updates(make: Make) -> None:

@@ -15,7 +15,7 @@ def added_to(verdict: TargetVerdict, record: SearchRecord, lasting: list[Verdict
     causes = held_versions.causes({(one.name, one.version): one.proof for one in record.held})
     # Not what broke: a line is cut where it gets long, and a quoted log would push the proof out.
     lines = [*record.symptom[:1]] if code == "loss_stays" else []
-    lines += [_lost_data(record), *causes, _installed(record), STOPS.get(record.stop, ""), record.detail]
+    lines += [lost_data(record), *causes, _installed(record), STOPS.get(record.stop, ""), record.detail]
     reason = VerdictReason(code=code, detail=" ".join(filter(None, lines)))
     reasons = sorted([reason, *verdict.reasons, *lasting], key=lambda reason: LEVELS.index(reason.entry.level))
     changed = True if record.kept and verdict.changed is False else verdict.changed
@@ -31,8 +31,11 @@ def _code(record: SearchRecord) -> str:
     return "repaired_first" if first.result == "repaired" else "search_resumed"
 
 
-def _lost_data(record: SearchRecord) -> str:
+def lost_data(record: SearchRecord) -> str:
+    """Return the sentence on the data that all rollbacks have discarded; empty without any."""
     seconds = record.discarded_seconds
+    if record.rollbacks == 1 and seconds is None:
+        return "Data written between the snapshot and the rollback is lost."
     if record.rollbacks < 2:
         return TargetVerdict(level="failed", discarded_seconds=seconds).lost_data()
     lost = "" if seconds is None else f", which have discarded the data written in {in_words(seconds)} in all"

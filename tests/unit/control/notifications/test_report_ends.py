@@ -1,0 +1,158 @@
+"""After a night with tries, each guest is one short item that tells its end. The agents' results are synthetic."""
+
+import re
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.patch import ResultMetadata
+from nanny_ops.protocol.patch_report import ClientResult, Intake
+from nanny_ops.protocol.report import ReportItem, WorkReport, as_text
+from tests.fakes.simulated_fleet import Job
+from tests.unit.control.notifications.conftest import Site
+from tests.unit.control.notifications.test_morning_report import Fleet, night, status
+from tests.unit.control.schedules.site import DAY
+from tests.unit.control.schedules.test_tries import ALL, BreaksAtBoot
+
+pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+
+ATTENTION, HELD = "Needs attention", "Held back"
+RESTORE = "pct restore 101 local:backup/vzdump-lxc-101.tar.zst --force"
+LOSSES = f"That destroys {', '.join(f'the volume mp{number}' for number in range(30))} and its snapshots."
+
+
+class Flaky(Fleet):
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        if found.outcome == "rolled_back":
+            self.guests["shop"].broken_by = set()
+        return found
+
+
+class LosesByItself(Flaky):
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        if found.outcome != "rolled_back":
+            return found
+        report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[])
+        return replace(found, outcome="rollback_failed", report=report)
+
+
+class Restorable(Fleet):
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        if found.outcome != "unhealthy":
+            return found
+        backup = replace(found.report.protection, restore_command=RESTORE, restore_losses=LOSSES)
+        return replace(found, report=replace(found.report, protection=backup))
+
+
+def make(site: Site, guilty: str = "shop", kind: type = Fleet, rollbacks: int = 8, **traits: Any) -> Fleet:
+    others = {} if kind is BreaksAtBoot else {"wiki": ALL}
+    fleet = kind(site.database, site.now, {"shop": traits.pop("packages", ALL)} | others)
+    fleet.publish(*ALL)
+    vars(fleet.guests["shop"]).update(traits, broken_by={(name, 2) for name in guilty.split()})
+    fleet.schedule(searches=True, max_rollbacks=rollbacks)
+    return fleet
+
+
+def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
+    """Return the heading and the item of a guest; the full report adds its packages and its routine facts."""
+    for sections, most in ((report.sections, 8), (report.summary, 6)):
+        ((heading, item),) = [(one.heading, item) for one in sections for item in one.items if item.name == name]
+        sentences = [part.strip('."') for line in (*item.lines, item.advice) for part in re.split(r'(?<=[."]) ', line)]
+        assert len(item.lines) <= most
+        assert sorted(sentences) == sorted(set(sentences))
+        assert as_text(sections, "", 9000).count("No module named") <= 1
+    return heading, item
+
+
+@pytest.mark.parametrize(
+    ("traits", "heading", "told"),
+    [
+        ({}, HELD, "It works. It got 7 updates, with 2 security fixes."),
+        ({"names_suspects": False}, HELD, "3 rollbacks, which have discarded the data written in 2"),
+        ({"needs": {"a": "shop"}}, HELD, "No module named 'basket'"),
+        ({"packages": ["shop"]}, HELD, "It works. No update was installed."),
+        ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "The installation of shop 2 fails."),
+        ({"kind": Flaky, "names_suspects": False}, "Patched", "nothing is held back"),
+        ({"guilty": "libssl"}, ATTENTION, "Security fixes not installed: libssl."),
+        ({"needs": {"libxml": "shop"}}, ATTENTION, "Security fixes not installed: libxml."),
+        ({"intake": [Intake(kind="mail")]}, ATTENTION, "It takes mail: check"),
+        ({"intake": [Intake(kind="mail")], "names_suspects": False}, ATTENTION, "no try that is likely to fail"),
+        ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "The next run goes on"),
+        ({"kind": LosesByItself}, ATTENTION, "its updates are not the cause"),
+        ({"kind": BreaksAtBoot, "guilty": ""}, ATTENTION, "the harm shows only at a reboot"),
+    ],
+)
+def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
+    site: Site, traits: dict[str, Any], heading: str, told: str
+) -> None:
+    fleet = make(site, **traits)
+    at_once, mail = night(site, fleet)
+    assert "rollback failed" not in at_once["title"] + at_once["body"]
+    assert "no protection" not in mail["body"]
+    report = fleet.last_report()
+    found, item = only_item(report, "shop")
+    assert found == heading
+    assert told in mail["body"]
+    assert told in mail["short"]
+    if heading == ATTENTION:
+        assert report.summary[0].items == [item]  # not wiki, which only leaves the suspect
+    else:
+        assert (report.severity, item.advice) == ("success", "Nothing to do.")
+
+
+def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(site: Site) -> None:
+    fleet = make(site, "libssl", Restorable)
+    vars(fleet.guests["wiki"]).update(has_snapshots=False, broken_by={("a", 2)})
+    *_, at_once, mail = night(site, fleet)
+    assert LOSSES in at_once["body"]
+    assert "pct restore" not in mail["short"]
+    for days in (0, 7):
+        fleet.run(days * DAY)
+        fleet.run(0)
+        report = fleet.last_report()
+        only_item(report, "shop")
+        _, item = only_item(report, "wiki")
+        assert report.summary[0].items[0] == item
+        assert RESTORE in as_text(report.summary, "", 40)
+        assert "To repair: wiki." in report.lead
+        assert [" ".join(item.lines).count(text) for text in (RESTORE, LOSSES)] == [1, 1]
+
+
+def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -> None:
+    fleet = make(site, scapegoat="libssl")
+    sent = night(site, fleet)
+    assert sent[-1]["title"] == "web: 2 patched, shop 2 held back"
+    assert status(fleet) == []
+    tries = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries
+
+    def shown(tx: Tx) -> list[str]:
+        patches = [order_store.find(tx, one.order_id) for one in tries]
+        return [" ".join(next_steps.headlines(tx, patch, patch_verdict.of(patch))) for patch in patches]
+
+    for text in fleet.database.read_now(shown):
+        assert "No module named" in text
+        assert "shop 2" in text
+        assert "Suspect: libssl" not in text
+
+
+def test_the_clients_of_an_earlier_try_are_not_forgotten(site: Site) -> None:
+    class Serves(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            if job.kind != "apply" or {change.name for change in found.package_list} != {"libssl", "libxml"}:
+                return found
+            clients = [ClientResult(name="blog", result="unwell", restarted=["php.service"], reason="It gives 500.")]
+            return replace(found, report=replace(found.report, clients=clients))
+
+    body = night(site, make(site, kind=Serves, names_suspects=False))[-1]["body"]
+    assert "php.service on blog" in body
+    assert "blog: It gives 500." in body
