@@ -76,7 +76,8 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         child = child.with_request(replace(child.request_as(PatchSpec), repair=True))
     if _is_bound(run):
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
-    if progress.is_open(target):
+    # An admin may also have a try repeated; a guest that it has left broken needs the check of its repair first.
+    if target.orders.rounds and target.search and not progress.history(run, target).damage:
         child, is_check = drafts.next_try(run, target, machine, child)
         if not child.request_as(PatchSpec).clone_only:
             child = _completed(run, target, machine, child)

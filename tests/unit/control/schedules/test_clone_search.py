@@ -66,7 +66,7 @@ def patches(fleet: PackagedFleet) -> list[Job]:
 
 
 @pytest.mark.parametrize(
-    ("traits", "clones"), [({}, 2), ({"scapegoat": "pkg03"}, 4), ({"names_suspects": False}, 6)], ids=str
+    ("traits", "clones"), [({}, 2), ({"scapegoat": "pkg03"}, 4), ({"names_suspects": False}, 9)], ids=str
 )
 def test_the_only_guest_gets_all_but_the_guilty_package_in_the_same_night(
     database: Database, now: datetime, traits: dict[str, Any], clones: int

@@ -88,8 +88,11 @@ class Search:
 
     @property
     def trial(self) -> Trial | None:
-        """Return the suspects that the next try installs. Freed versions go first and alone, since they should pass."""
-        if self.freed:
+        """Return the suspects that the next try installs.
+
+        Freed versions go first and alone, since they should pass; but not where each try costs a whole run.
+        """
+        if self.freed and (self.limits.is_thorough or self.is_on_clones):
             return None
         trials = [trial for pool in self.pools if (trial := self._trial_of(pool))]
         return min(trials, key=lambda trial: trial.is_blind, default=None)
@@ -131,7 +134,12 @@ class Search:
         names = {name for name, _ in failed.versions}
         replaced = [one for one in excepting(self._pooled, failed.versions) if one[0] in names]
         search = replace(self._withdrawing(replaced), clones=None, failures=self.failures + 1)
-        return search._with_pool(failed)
+        others = excepting(failed.versions, search.pool)
+        if self.limits.is_thorough or failed.evidence == "strong" or others == failed.versions:
+            return search._with_pool(failed)
+        # To rule out a second cause among the updates that came with the suspects would take another run.
+        search = search._with_pool(failed.without(others))
+        return replace(search, freed=excepting([*search.freed, *others], search.held))
 
     def after_pass(
         self, installed: Collection[Version], pending: Collection[str], unasked: Collection[str] = ()
