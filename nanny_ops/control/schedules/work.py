@@ -56,7 +56,6 @@ def check(tx: Tx, team_id: str, request: ScheduleRequest) -> None:
         raise ValidationFailed(sentence, field="policy")
     staged: dict[str, object] = {"rings": request.rings, "approvers": request.approvers}
     staged |= {"after_failure": request.after_failure != "wait", "recheck_minutes": request.recheck_minutes}
-    staged |= {"max_rollbacks": request.max_rollbacks > 1}
     if request.offline:
         terms = staged | {"reboot": request.reboot != "never", "maintenance": request.maintenance}
         if names := [name for name, value in terms.items() if value]:

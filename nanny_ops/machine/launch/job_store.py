@@ -229,7 +229,8 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
     for hook in plan["hooks"]:
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
-    added |= {"clone_only": False, "carried": None, "after_rollback": False, "undo_losses": False}
+    added |= {"clone_only": False, "carried": None, "after_rollback": False}
+    added |= {"undo_losses": False, "bind_snapshots": False}
     added |= {"bind_snapshots": False}
     for name, default in added.items():
         if plan[name] == default:

@@ -155,6 +155,7 @@ options:
       - With O(after_failure=continue) and more than V(1), the same run goes on after a rollback. It tries parts of the
         guest's updates until only the guilty one is left, and rolls the guest back at most so often.
     type: int
+    version_added: 0.6.0
   min_age_hours:
     description: Hours since a check first saw a version until it is installed; fixes of exploited CVEs do not wait.
     type: int
