@@ -27,7 +27,7 @@ def test_the_first_patch_rolls_all_updates_back_and_suspects_wordpress(nights: l
 
 def test_each_mail_of_the_rollback_names_the_package_and_one_has_the_line(nights: list[dict[str, Any]]) -> None:
     night = nights[0]
-    mails = [mail for mail in night["mails"] if "rolled back" in mail]
+    mails = [mail for mail in night["mails"] if "rolled back" in mail or "rollback" in mail]
     assert any("weekly" in mail[:40] for mail in mails), night["mails"]
     assert all("wordpress" in mail for mail in mails)
     assert any("class-wp-forgotten.php" in mail for mail in mails)
