@@ -47,6 +47,9 @@ class Application:
         """Return the id of the obstacle that needs no second warning; a further release that it keeps away does."""
         if self.told is None or (self.told_of and self.status.newest not in ("", self.told_of)):
             return ""
+        # Without known releases, nothing would ever tell again of an updater that fails, and that somebody can mend.
+        if self.told.why == "failed" and not self.status.newest:
+            return ""
         return self.told.obstacle_id()
 
     def is_known_current(self, now: datetime) -> bool:

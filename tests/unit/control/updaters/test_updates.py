@@ -305,3 +305,13 @@ def test_only_a_patch_that_runs_updaters_is_told_of_a_suspect_release(site: Site
     assert plan(updaters=UpdaterPlan(), run_updaters=True).why_left("notes", has_snapshot=True) == "suspect"
     assert plan(updaters=UpdaterPlan()) == UpdaterPlan()
     assert plan(run_updaters=True) is None
+
+
+@pytest.mark.parametrize(
+    ("why", "newest", "is_quiet"), [("failed", "", False), ("failed", "2", True), ("refused", "", True)]
+)
+def test_a_failure_is_told_again_if_no_release_would_bring_it_up(why: str, newest: str, is_quiet: bool) -> None:
+    listed, result = Updater(name="notes", version="1", newest=newest), UpdaterResult(name="notes", why=why)
+    report = PatchReport(updaters=[listed], updater_results=[result])
+    status = application_status.remember(Upkeep("home", "lxc:100", TEAM), report, EPOCH)
+    assert bool(updater.plan_of(status, EPOCH).told) is is_quiet
