@@ -20,15 +20,13 @@ SEARCH_SECONDS, SECONDS = 120, 45
 MAX_FILES, PER_COMMAND, MAX_PATH = 200, 50, 1000
 
 
-def find(target: Target, mounts: Sequence[BindMount]) -> list[str] | None:
-    """Return the paths of state on writable bind mounts and shares; None if the guest cannot be searched."""
+def find(target: Target, mounts: Sequence[BindMount]) -> tuple[list[str], bool]:
+    """Return the paths of state on writable bind mounts and shares, and whether the search came to its end."""
     argv = _command("find", [mount.path for mount in mounts if mount.is_writable])
     (result,) = run_queries(target, [Query(argv=argv, seconds=SEARCH_SECONDS, max_output=256 * 1024)])
-    if result.code != 0:
-        return None
     lines = [line for line in result.output.split("\n") if line.startswith("/") and "\0" not in line]
     paths = list(dict.fromkeys(posixpath.normpath(line[:MAX_PATH]) for line in lines))[:MAX_FILES]
-    return [path + suffix for path in paths for suffix in ("", WAL)]
+    return [path + suffix for path in paths for suffix in ("", WAL)], result.code == 0
 
 
 def stamps_in_guest(target: Target, paths: Sequence[str]) -> dict[str, str]:

@@ -35,11 +35,12 @@ def note_before(context: JobContext) -> None:
         raise StepFailed(to_step_failed(error).problem.outcome, error.message, end=StepEnd.NODE_NOT_READY) from error
     mounts = mounts_of(conf)
     writable = [mount.path for mount in mounts if mount.is_writable]
-    paths = files.find(context.target, mounts) if writable or _may_mount_shares(guest.kind, conf) else []
-    if paths is None:
-        stamps = dict.fromkeys(writable, files.UNREADABLE)
-    else:
+    stamps: dict[str, str] = {}
+    if writable or _may_mount_shares(guest.kind, conf):
+        paths, is_complete = files.find(context.target, mounts)
         stamps = dict.fromkeys(paths, files.UNREADABLE) | files.stamps_in_guest(context.target, paths)
+        if not is_complete:
+            stamps |= dict.fromkeys(writable, files.UNREADABLE)
     if stamps or mounts:
         context.records.add(replace(record, stamps=stamps, sources=sources.note(context.target, mounts)))
     if stamps:

@@ -52,7 +52,7 @@ def note(target: Target, mounts: Sequence[BindMount]) -> dict[str, str]:
     noted = {}
     for mount, inside in zip(bound, run_queries(target, queries), strict=True):
         device, place = _describe(mount.source)
-        if inside.code == 0 and inside.output.strip() not in ("", device):
+        if inside.code == 0 and inside.output.strip() not in ("", device) and not _is_own_mount(mount.source, place):
             noted[mount.source] = LOST + place
         elif place:
             noted[mount.source] = place
@@ -69,6 +69,12 @@ def check_mounted(noted: Mapping[str, str]) -> None:
                 f"{source} is not mounted on the node as before, or does not answer, so the container would start "
                 "without its data. Mount it again."
             )
+
+
+def _is_own_mount(source: str, place: str) -> bool:
+    """Return whether a source is a mount point or on a share, which get another device when they are mounted again."""
+    point, _, kind = place.partition(" ")
+    return point.replace("\\x20", " ") == source.rstrip("/") or kind.startswith(("nfs", "cifs", "smb", "ceph", "fuse"))
 
 
 def _describe(source: str) -> tuple[str, str]:

@@ -217,3 +217,21 @@ def test_a_prune_mends_what_the_removal_by_proxmox_has_left(media: Media, functi
     if functions_fail:
         media.node.at("bind-snapshot/force-delete", fail)
     assert (media.prune().outcome, media.guest.snapshots, bool(media.guest.lock)) == ("ok", {}, False)
+
+
+@pytest.mark.parametrize(("is_mounted", "outcome"), [(True, Outcome.ROLLED_BACK), (False, Outcome.ROLLBACK_FAILED)])
+def test_another_device_inside_prevents_it_only_if_the_node_has_no_mount_there(
+    media: Media, is_mounted: bool, outcome: Outcome
+) -> None:
+    if is_mounted:
+        media.guest.conf["mp0"] = f"/proc,mp={media.mount}"
+    media.answers["device"] = ended(0, b"987654\n")
+    assert media.patch().outcome is outcome
+
+
+def test_the_state_on_a_share_counts_although_a_dead_one_has_stopped_the_search(media: Media) -> None:
+    del media.guest.conf["mp0"]
+    media.guest.conf["unprivileged"] = 0
+    media.database("app/library.db").close()
+    media.answers["find-state"] = ended(124, f"{media.mount}/app/library.db\n".encode())
+    assert media.patch(media.migrate).outcome is Outcome.UNHEALTHY
