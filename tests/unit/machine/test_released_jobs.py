@@ -75,3 +75,10 @@ def test_a_job_of_a_later_release_is_not_continued_if_its_new_option_is_on(tmp_p
     directory = begun_by(LAST_RELEASE, tmp_path)
     add_to_plan(directory, of_a_later_release=True)
     assert end(directory).outcome == "unknown"
+
+
+def test_an_order_without_later_options_has_the_plan_that_0_4_0_would_write(tmp_path: Path) -> None:
+    directory = begun_by("0.4.0", tmp_path)
+    job = job_store.read_order(directory)
+    job_store.write_order(tmp_path / "again", job)
+    assert (tmp_path / "again" / job.job_id / "order.json").read_text() == (directory / "order.json").read_text()
