@@ -16,7 +16,7 @@ MAX_PROBE_TIMEOUT, MAX_PROBES = 600, 64
 class Probe:
     """A probe; fields of other kinds are ignored.
 
-    ``unit``: the systemd unit ``unit`` is active in the target. ``tcp``: ``port`` accepts a connection. ``http``:
+    ``unit``: the unit or service ``unit`` is active in the target. ``tcp``: ``port`` accepts a connection. ``http``:
     ``url`` (or ``port`` and ``path``) returns ``status`` (0: any below 400) and a page that contains ``body``.
     ``command``: ``argv`` exits with 0 in the target. ``load``: the one-minute load average per CPU is at most ``most``.
     ``services``: the systemd services that ran before the change run after it.

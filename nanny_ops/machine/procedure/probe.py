@@ -36,7 +36,9 @@ def run_probes(context: JobContext, stage: Stage, watcher: Watcher | None = None
     answers = target_query.run_queries(context.target, [*queries, *watcher.queries()])
     watcher.see(answers[len(queries) :])
     health = {number: watcher.health for number, probe in enumerate(probes) if probe.kind == SERVICES}
-    for number, answer in zip(inside, answers, strict=False):
+    for number, first_answer in zip(inside, answers, strict=False):
+        fallback = probe_checks.fallback_query(probes[number], first_answer)
+        (answer,) = target_query.run_queries(context.target, [fallback]) if fallback else (first_answer,)
         if probes[number].kind == "http":
             pages.append(probe_checks.page_row(probes[number], answer.code, answer.output))
         health[number] = probe_checks.evaluate(probes[number], answer)

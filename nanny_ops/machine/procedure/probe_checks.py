@@ -6,7 +6,7 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import flaw_of
 from nanny_ops.diagnosis.profile import Profile
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
-from nanny_ops.patch_scripts.assembled import profile_script
+from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact, profile_script
 from nanny_ops.protocol.probe import Probe
 
 #: Whether a probe passed, None if unknown, and the reason.
@@ -21,6 +21,12 @@ cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | while read -r slot local remote s
     [ "$state" = 0A ] && [ "${local##*:}" = "$1" ] && echo listens
 done
 exit 0
+"""
+#: Answers as ``systemctl is-active`` does. It runs no init script, since some of those ignore the argument "status".
+_SCRIPT_STATE = """
+table=$(script_services) && [ -n "$table" ] || exit
+printf '%s\\n' "$table" | NAME=$1 awk '$1 == "service" && $2 == ENVIRON["NAME"] { state = $3 }
+    END { print (state == "" ? "stopped" : state); exit state !~ /^(running|done)$/ }'
 """
 #: With another protocol, such as gopher, a URL could send any bytes to a server in the guest.
 _FETCH = (
@@ -48,6 +54,15 @@ def build_query(probe: Probe) -> Query:
             return Query(argv=["sh", "-c", _LISTENS, "sh", f"{probe.port:04X}"], seconds=seconds)
         case "http":
             return Query(argv=[*_FETCH, str(seconds), "--", url(probe)], seconds=seconds + 1, max_output=PAGE)
+
+
+def fallback_query(probe: Probe, answer: QueryResult) -> Query | None:
+    """Return the query whose answer replaces that of a target without systemd; None if there is no need."""
+    if probe.kind != "unit" or answer.code != 127:
+        return None
+    script = compact(INIT_SCRIPTS.read_text("ascii") + _SCRIPT_STATE)
+    argv = ["sh", "-c", script, "is-active", probe.unit.removesuffix(".service")]
+    return Query(argv=argv, seconds=probe.timeout_seconds)
 
 
 def evaluate(probe: Probe, answer: QueryResult) -> Health:
@@ -116,7 +131,7 @@ def _unit(probe: Probe, answer: QueryResult) -> Health:
     return (
         (False, f"{probe.unit} is {output}.")
         if output and not answer.timed_out
-        else (None, "systemd does not report its state.")
+        else (None, "The init system does not report its state.")
     )
 
 

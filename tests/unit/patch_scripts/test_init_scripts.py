@@ -6,7 +6,14 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.probe import run_probes
+from nanny_ops.machine.run import run
+from nanny_ops.protocol.probe import Probe
+from tests.support.processes import TIME_LIMIT
+from tests.support.shells import path_for
+from tests.unit.machine.procedure.stage import Play, ended
 from tests.unit.patch_scripts.apt_parts import call
 
 pytestmark = pytest.mark.process
@@ -83,3 +90,11 @@ def test_syslog_gives_each_service_its_lines_across_zone_and_year(awk: Path, gue
     assert decisive_line.since_change([], lines) == "the licence has run out"
     latest = call(awk, ("init_scripts",), f"{setup}log_of_all {now - 8}", guest)
     assert latest == ["Thu 2026-12-31 23:00:03 UTC queue: error: disk full"]
+
+
+def test_the_probe_of_a_unit_needs_no_systemd(guest: Path) -> None:
+    names = ("worker.service", "hostname", "queue", "late", "absent")
+    play = Play(guest, Plan(probes=[Probe(kind="unit", unit=name) for name in names]))
+    environ = {"root": str(guest), "PATH": path_for(["busybox"])}
+    play.target.one = lambda argv: ended(127) if argv[0] == "systemctl" else run(argv, timeout=TIME_LIMIT, env=environ)
+    assert [one.healthy for one in run_probes(play.context(), "before")] == [True, True, False, False, False]
