@@ -26,9 +26,10 @@ MARGIN = 30.0
 #: Seconds beyond those of a short command, for ``pct`` itself.
 COMMAND_MARGIN = 10.0
 #: Bytes of each stream of a short command that are kept.
-COMMAND_CAP = 512 * 1024
-#: Bytes of arguments for a command; the API of the QEMU guest agent accepts only 64 KiB after encoding.
-MAX_ARGUMENTS, MAX_ARGUMENTS_OF_VM = 90_000, 19_000
+COMMAND_CAP = 576 * 1024
+#: Bytes of arguments for a command. Linux takes 2 MiB with the usual stack, and 128 KiB in one argument. The API of the
+#: QEMU guest agent accepts only 64 KiB after encoding.
+MAX_ARGUMENTS, MAX_ARGUMENTS_OF_VM = 200_000, 19_000
 #: Where programs are looked for, in a container always and on the host after the agent's own PATH.
 STANDARD_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #: C.UTF-8 and not C: scripts in Python or Perl may print names that are not ASCII, and messages stay English.
