@@ -94,13 +94,13 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     fleet.run(6 * HOUR)
     report = fleet.last_report()
     (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
-    assert (report.title, report.severity) == ("web: 1 patched, 1 rolled back first, shop 2 held back", "warning")
-    *broken, proof = entry.lines
-    assert (broken, entry.headlines) == (["Its first patch of this run was rolled back.", "app.service has failed."], 3)
-    assert proof == (
-        "Data written in the 95 seconds between the snapshot and the rollback is lost. The cause is shop 2, proven on "
-        "a clone. It is held back until there is a newer version, and the 20 other updates are installed."
-    )
+    assert (report.title, report.severity) == ("web: 1 patched, shop 2 held back", "success")
+    assert entry.lines[0].startswith("It works. It got 20 updates")
+    assert entry.lines[1:] == [
+        "Before the rollback: app.service has failed.",
+        "The cause is shop 2, proven on a clone. It is held back until there is a newer version.",
+        "Data written in the 95 seconds between the snapshot and the rollback is lost.",
+    ]
     events = select(core_tables.events.c.payload).where(core_tables.events.c.kind == "patch.ended")
     ended = [row[0]["record"] for row in database.read_now(lambda tx: tx.connection.execute(events).all())]
     tries = [record for record in ended if "clone_only" in record["detail"]]
@@ -125,7 +125,7 @@ def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database
     fleet = broken_by_shop(database, now, scapegoat="pkg03")
     fleet.schedule(policy={"rehearse": True})
     text = fleet.night()
-    assert "Its first patch of this run broke a clone." in text
+    assert "On the clone: app.service has failed." in text
     assert (fleet.pending(), fleet.guests["shop"].rollbacks) == ({"shop": ["shop"]}, [])
     assert holds(fleet) == {"shop": "It breaks a clone of shop, which has no network."}
     for said in (text, *(advice(fleet, job) for job in patches(fleet)), fleet.night()):
