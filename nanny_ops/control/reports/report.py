@@ -24,11 +24,11 @@ from nanny_ops.control.reports import (
     results,
     wording,
 )
-from nanny_ops.control.reports import entry as report_entry
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.control.reports.ends import entry as report_entry
 from nanny_ops.control.reports.ends import own_item
-from nanny_ops.control.reports.entry import Entry, Status
+from nanny_ops.control.reports.ends.entry import Entry, Status
 from nanny_ops.control.reports.held_back import HeldItems
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.store import Child

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from nanny_ops.control.reports import patched
 from nanny_ops.control.reports.ends import own_item
-from nanny_ops.control.reports.entry import PENDING, Entry
+from nanny_ops.control.reports.ends.entry import PENDING, Entry
 from nanny_ops.control.reports.held_back import Spared, in_brief
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import names_of

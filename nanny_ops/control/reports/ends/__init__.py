@@ -1,1 +1,1 @@
-"""How a run has left a target that is more than a name in a list, told in one item."""
+"""How a run has left each target, and the one item that tells it."""

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from nanny_ops.control.reports import arrears, patched
-from nanny_ops.control.reports.entry import FIXES_LEFT, Entry
+from nanny_ops.control.reports.ends.entry import FIXES_LEFT, Entry
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import item_of, package_lines, verdict_of
 from nanny_ops.protocol.operation import Outcome
