@@ -54,7 +54,9 @@ def _answers_for_clients(run: Run, target: Target, order: StoredOrder) -> bool:
     """Return whether a broken client is the server's loss; after a rollback only if a client was its cause."""
     if target.orders.rollback:
         return any(one.kind == CLIENT for one in verification.report_of(run, target.orders.failed_check).losses())
-    return not verification.report_of(run, order.id).rolled_back
+    report = verification.report_of(run, order.id)
+    is_broken_anyway = report.watch is not None and report.watch.result == "broken"
+    return not (report.rolled_back or is_broken_anyway)
 
 
 def _add_losses(run: Run, target: Target, order: StoredOrder, broken: Sequence[ClientResult]) -> None:

@@ -31,6 +31,7 @@ from nanny_ops.protocol.dependency import MAX_CLIENTS, ClientCheck
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.patch_report import PatchReport
 
 #: How long after a round its server may still be changed without a new one.
 FRESH = timedelta(minutes=15)
@@ -89,16 +90,29 @@ def _is_fresh(run: Run, fleet: Availability, target: Target) -> bool:
 
 
 def _has_interrupted(run: Run, target: Target, order: StoredOrder) -> bool:
-    """Return whether an order ends a time in which the server may have been away, and has not found it broken."""
+    """Return whether an order ends a time in which the server may have been away, and leaves it able to serve."""
     if order.status in OPEN or order.kind != "patch" or run.progress.state == "aborting":
         return False
     report = verification.report_of(run, order.id)
     end = patch_verdict.end_of(run.tx, order)
-    if report.watch is None or step_end.is_broken(end) or step_end.follows(end) is step_end.Next.CHECK:
+    if report.watch is None or step_end.follows(end) is step_end.Next.CHECK:
         return False
+    if step_end.is_broken(end) or (target.step == "probe" and report.watch.result == "broken"):
+        return _serves_in_part(run, target, report)
     if target.step == "probe":
-        return not run.ring.baked and report.watch.result != "broken"
+        return not run.ring.baked
     return order.spec.mode == "apply" and not step_end.changed_nothing(end)
+
+
+def _serves_in_part(run: Run, target: Target, report: PatchReport) -> bool:
+    """Return whether a broken server stays as it is now, with its services and its network.
+
+    Its clients would otherwise stay away for the sake of a function that they may not use.
+    """
+    if run.ring.baked or (verification.may_roll_back(run, target) and not target.orders.rollback):
+        return False
+    kinds = {change.kind for change in report.service_changes or () if change.lost}
+    return bool(kinds) and kinds.isdisjoint({"service", "cluster", "address", "route"})
 
 
 def _begin_after(run: Run, target: Target, last: ClientRound) -> bool:

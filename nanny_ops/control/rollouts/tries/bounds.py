@@ -8,12 +8,15 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.search.pool import Trial
 from nanny_ops.control.patching.failure.search.state import Search
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import after_failure, verification, window
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
 from nanny_ops.protocol.agents.feature import UNDO_LOSSES
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.search import MAX_DOWNTIME_MINUTES, SearchRecord
 
 #: The time that a try on a clone is given at least; the guest's earlier patches say little about two boots of a clone.
@@ -22,7 +25,7 @@ CLONE = timedelta(seconds=estimate.DEFAULT_PATCH["apply"])
 FAILURE = timedelta(minutes=10)
 #: Rounds of one guest in one run; each restarts services, even if it passes.
 MAX_ROUNDS = 20
-#: Rollbacks in one run of a guest that takes data from outside.
+#: Rollbacks in one run after which a guest that takes data from outside gets only updates that are no longer suspected.
 MAX_ROLLBACKS_WITH_INTAKE = 3
 
 
@@ -64,6 +67,8 @@ def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:
         return False
     if last.result == "loss_stays" or (own.search.clones and own.search.clones.passed):
         return True
+    if verification.report_of(run, patch.id).end == StepEnd.INTERRUPTED:  # it has tried nothing to the end
+        return True
     if (
         last.result == "failed"
         and not failure_history.rank(run.tx, patch, failure_history.tried(run.tx, patch)).versions
@@ -89,7 +94,7 @@ def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) ->
         return "no_snapshot"
     rounds = len(target.orders.rounds)
     is_blind = search.trial is not None and search.trial.is_blind
-    if search.limits.has_intake and (record.rollbacks >= MAX_ROLLBACKS_WITH_INTAKE or (is_blind and rounds > 1)):
+    if search.limits.has_intake and not _is_worth_its_data(run, target, search.trial, record):
         return "intake"
     if is_blind and not _looks_for_intake(run, record):
         return "intake"
@@ -100,6 +105,18 @@ def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) ->
     if search.trial and rounds > 1 and failed_for >= MAX_DOWNTIME_MINUTES * 60:
         return "downtime"
     return "tries" if rounds >= MAX_ROUNDS else ""
+
+
+def _is_worth_its_data(run: Run, target: Target, trial: Trial | None, record: SearchRecord) -> bool:
+    """Return whether a guest with intake gets the next try. A blind one must be its first, or bring a security fix."""
+    if trial is None:  # without it, the rollbacks so far would have been in vain
+        return record.rollbacks <= MAX_ROLLBACKS_WITH_INTAKE
+    if record.rollbacks >= MAX_ROLLBACKS_WITH_INTAKE:
+        return False
+    if not trial.is_blind or len(target.orders.rounds) == 1:
+        return True
+    changes = (change for one in target.orders.rounds for change in patch_store.changes_of(run.tx, one.patch))
+    return any(change.security and (change.name, change.version) in trial.versions for change in changes)
 
 
 def has_way_back(run: Run, target: Target) -> bool:
