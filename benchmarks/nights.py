@@ -13,9 +13,9 @@ from multiprocessing import get_context
 from pathlib import Path
 
 from benchmarks._figures import Figure, show
-from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, Verdict
+from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, Verdict
 from tests.fakes.night.play import Played, play
-from tests.fakes.night.scenario import Scenario, draw, draw_series
+from tests.fakes.night.scenario import Scenario, draw, draw_series, draw_untidy
 
 ROOT = Path(__file__).parents[1]
 
@@ -36,12 +36,20 @@ def play_all(scenarios: Sequence[Scenario], jobs: int) -> Iterator[Played]:
         pool.join()
 
 
+def kind_of(scenario: Scenario) -> str:
+    """Return what the figures call the plays of this kind."""
+    if scenario.days:
+        return "series"
+    return "untidy nights" if scenario.traits else "nights"
+
+
 def promises_of(plays: list[Played], unit: str) -> list[Figure]:
-    """Return how many of these nights, or series of nights, break each promise."""
+    """Return how many of the plays of one kind break each promise."""
+    plays = [played for played in plays if kind_of(played.scenario) == unit]
     if not plays:
         return []
     figures = [Figure(unit, len(plays), "")]
-    for number, verdicts in enumerate((PROMISE_1, PROMISE_2, PROMISE_3), 1):
+    for number, verdicts in enumerate((PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4), 1):
         count = sum(any(finding.verdict in verdicts for finding in played.findings) for played in plays)
         figures.append(Figure(f"{unit} that break promise {number}", count, unit, 0))
     return [*figures, Figure(f"{unit} with a crash", sum(bool(played.crashes) for played in plays), unit, 0)]
@@ -51,8 +59,9 @@ def figures_of(plays: list[Played]) -> list[Figure]:
     """Return the plays that break a promise, and the guests of each verdict, counted in each morning."""
     guests = Counter(finding.verdict for played in plays for finding in played.findings)
     return [
-        *promises_of([played for played in plays if not played.scenario.days], "nights"),
-        *promises_of([played for played in plays if played.scenario.days], "series"),
+        *promises_of(plays, "nights"),
+        *promises_of(plays, "untidy nights"),
+        *promises_of(plays, "series"),
         Figure("mornings", sum(played.nights for played in plays), ""),
         *(Figure(verdict, guests[verdict], "guests", 0 if verdict in BROKEN else None) for verdict in Verdict),
         Figure("CPU time", sum(os.times()[:4]), "s"),
@@ -67,7 +76,7 @@ def on_release(commit: str, arguments: list[str]) -> int:
         shutil.rmtree(Path(home, "nanny_ops/lab"))
         shutil.copytree(ROOT / "nanny_ops/lab", Path(home, "nanny_ops/lab"))
         # Python searches the current folder first, and so finds that product.
-        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release="]
+        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release=", "--untidy=0"]
         return subprocess.run(argv, cwd=home, env=os.environ | {"PYTHONPATH": str(ROOT)}, check=False).returncode
 
 
@@ -76,26 +85,31 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="./run bench nights", description=__doc__)
     parser.add_argument("--nights", type=int, default=1000, help="single nights with faults")
     parser.add_argument("--series", type=int, default=200, help="series of nights with an admin's acts between them")
+    parser.add_argument("--untidy", type=int, default=200, help="nights of guests with peculiarities and many updates")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")
     parser.add_argument("--series-story", type=int, nargs="+", metavar="SEED", help="the same for these series")
+    parser.add_argument("--untidy-story", type=int, nargs="+", metavar="SEED", help="the same for these untidy nights")
     parser.add_argument("--release", metavar="COMMIT", help="play on the product of this commit")
     parser.add_argument("--json", action="store_true", help="print JSON")
     arguments = parser.parse_args()
     if arguments.release:
         return on_release(arguments.release, sys.argv[1:])
-    if told := [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]:
+    told = [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]
+    told += map(draw_untidy, arguments.untidy_story or ())
+    if told:
         for scenario in told:
             print(play(scenario))
         return 0
     scenarios = [draw(arguments.first_seed + index) for index in range(arguments.nights)]
     scenarios += [draw_series(arguments.first_seed + index) for index in range(arguments.series)]
+    scenarios += [draw_untidy(arguments.first_seed + index) for index in range(arguments.untidy)]
     plays = []
     for played in play_all(scenarios, arguments.jobs):
         plays.append(played)
         for line in (*played.broken, *played.crashes[:1]):
-            print(f"{'series' if played.scenario.days else 'seed'} {played.scenario.seed}: {line}", file=sys.stderr)
+            print(f"{kind_of(played.scenario)}, seed {played.scenario.seed}: {line}", file=sys.stderr)
     return show(figures_of(plays), arguments.json)
 
 

@@ -8,10 +8,11 @@ import pytest
 from nanny_ops.control.guests import identity
 from nanny_ops.control.guests.identity import Decision, Identity, Known
 from nanny_ops.control.reports import summary as report_summary
+from nanny_ops.control.rollouts.tries import bounds, snapshots
 from nanny_ops.protocol.logic import careful, step_end
 from nanny_ops.protocol.logic.step_end import Next
 from tests.fakes.night.acts import Verb
-from tests.fakes.night.guest import Harm
+from tests.fakes.night.guest import LIBRARY, Harm
 from tests.fakes.night.judge import PROMISE_1, Verdict
 from tests.fakes.night.scenario import Scenario
 from tests.integration.test_night_series import displaced
@@ -37,6 +38,17 @@ def test_without_any_rollback_promise_1_is_broken_whatever_the_report_says(
 def test_a_snapshot_that_was_never_made_is_no_excuse(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(careful.POLICY, "protect", "none")
     assert verdicts(played(HARMED)) == {("wiki", Verdict.DOWN_BESIDE_SNAPSHOT)}
+
+
+def test_a_search_that_ends_without_a_reason_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bounds, "MAX_ROUNDS", 1)
+    assert verdicts(played(HARMED)) == {("wiki", Verdict.UNFINISHED)}
+
+
+def test_a_snapshot_for_each_try_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshots, "thin_out", lambda *_target: None)
+    night = played(replace(HARMED, offered=(LIBRARY,), harms={"wiki": Harm.MODULE_BREAKS}))
+    assert verdicts(night) == {("wiki", Verdict.SNAPSHOTS_PILE_UP)}
 
 
 def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.MonkeyPatch) -> None:

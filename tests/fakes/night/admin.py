@@ -37,7 +37,7 @@ class Admin:
     def __init__(self, cluster: NightCluster, plane: Plane) -> None:
         self.cluster = cluster
         self.plane = plane
-        self.commands = Commands(plane)
+        self.commands = Commands(plane, cluster.scenario)
         self._backups: dict[str, _Backup] = {}
         self._unused = itertools.count(110)
         #: Whether Proxmox VE was changed since the last wait.

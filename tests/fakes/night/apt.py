@@ -10,7 +10,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from tests.fakes.night import health
-from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, NEW, Harm, Inside, Run
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NEW, Harm, Inside, Run, Trait
 
 #: Seconds to refresh the indexes, to download, and to unpack or configure one package.
 REFRESH, DOWNLOAD, PER_PACKAGE = 6, 10, 5
@@ -50,6 +50,8 @@ class Apt:
         is_dry = self._has("dry-run")
         self._note("system", id="debian", version="13", name="Debian GNU/Linux 13 (trixie)", support_end="")
         self._note("profile", stage="before", rows=health.profile(self.guest))
+        if self.guest.application in self.guest.disk.versions:
+            self._note("updaters")
         if not is_dry:
             self.guest.approached.set()
             await self._check_damage()
@@ -82,7 +84,7 @@ class Apt:
 
     async def _refresh(self) -> None:
         await asyncio.sleep(REFRESH)
-        if not self.guest.resolves():
+        if not (self.guest.has_network and self.guest.resolves()):
             self._print(f"Err:1 {REPOSITORY} InRelease\n  {UNRESOLVED}")
             self._note("not_refreshed", repository=f"{REPOSITORY} ({UNRESOLVED})")
             self._note_if_known("no_network")
@@ -90,7 +92,7 @@ class Apt:
 
     def _plan(self) -> list[str]:
         plan = []
-        for name, version in self.guest.disk.versions.items():
+        for name, version in self.guest.packages.items():
             if version == self.guest.offered.get(name, version):
                 continue
             if why := self._why_left(name):
@@ -173,15 +175,17 @@ class Apt:
             del guest.disk.unfinished[name]
             if name == guest.package:
                 guest.start_service(guest.stage.seconds())
+                guest.needs_restart = Trait.NEEDS_RESTART in guest.traits
 
     def _report_state(self, *, may_restart: bool) -> None:
         guest, versions = self.guest, self.guest.disk.versions
-        if guest.service_has[LIBRARY] != versions[LIBRARY] and not guest.service_has_failed:
+        replaced = [name for name in (LIBRARY, *MODULES) if guest.service_has.get(name) != versions.get(name)]
+        if replaced and not guest.service_has_failed:
             if may_restart and self._has("restart-services"):
                 guest.start_service(guest.stage.seconds())
                 self._note("restarted", name=guest.unit)
             else:
-                self._note("service", name=guest.unit, why="", packages=LIBRARY)
+                self._note("service", name=guest.unit, why="", packages=" ".join(replaced))
         if not self._has("dry-run"):
             self._note("profile", stage="after", rows=health.profile(guest))
         why = []
@@ -197,9 +201,7 @@ class Apt:
             self._report_inventory()
 
     def _report_inventory(self) -> None:
-        rows = [
-            f"{name} {_published(name, version)} amd64 - - - " for name, version in self.guest.disk.versions.items()
-        ]
+        rows = [f"{name} {_published(name, version)} amd64 - - - " for name, version in self.guest.packages.items()]
         digest = hashlib.sha256(repr(rows).encode()).hexdigest()
         if [digest] != self._list("inventory"):
             self._note("installed", rows=rows)

@@ -26,7 +26,8 @@ from nanny_ops.lab.pve.state.node import Node
 from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.lab.pve.state.task import Tasks
 from nanny_ops.machine.proxmox.client import translate
-from tests.fakes.night.guest import DAILY, NEW, OLD, Harm, Inside
+from tests.fakes.night import application
+from tests.fakes.night.guest import DAILY, MODULES, NETWORK, NEW, OLD, Harm, Inside, Trait
 from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.scenario import GUESTS, NODES, SHARED, THIN, Scenario
 from tests.fakes.night.shell import Shell
@@ -38,6 +39,8 @@ RELEASE = "9.2"
 UPTIME = 86_400
 BACKUPS = "nas"
 TEMPLATE = f"{BACKUPS}:vztmpl/debian-13-standard_13.1-2_amd64.tar.zst"
+#: Megabytes of memory with which no guest starts.
+_TOO_MUCH = 4_000_000
 _HA_MANAGER = "HA manager"
 
 
@@ -74,6 +77,9 @@ class NightCluster:
         self.api.programs = Programs(_Machines(self.guests))
         self.api.lock = nullcontext()  # type: ignore[assignment]  # one process runs at a time
         self._add_guests(scenario)
+        for client, server in scenario.uses.items():
+            self.named(client).server = self.named(server)
+            self.named(server).clients.append(self.named(client))
 
     def mount(self, node: str, folder: Path) -> None:
         """Let a folder be ``/etc/pve`` of a node."""
@@ -101,7 +107,9 @@ class NightCluster:
         guest.disk.machine_id = "5e" * 16 if self.scenario.shares_machine_id else self.new_machine_id()
         if self.scenario.offers_services:
             self._offered.setdefault(guest.package, NEW)
+        guest.disk.versions |= {name: OLD for name in (*MODULES, NETWORK) if name in self.scenario.offered}
         if harm:
+            guest.disk.versions[guest.harmful] = OLD
             self._offered[guest.harmful] = NEW
         self.guests[entry.vmid] = guest
         self.everyone.append(guest)
@@ -124,7 +132,7 @@ class NightCluster:
 
     def resolves(self) -> bool:
         """Return whether the guests can resolve a name."""
-        return not self.dns_faults and (self.resolver is None or self.resolver.serves)
+        return not self.dns_faults and (self.resolver is None or self.resolver.is_reachable)
 
     def begin(self) -> None:
         """Start the HA manager, for one night."""
@@ -165,6 +173,11 @@ class NightCluster:
             else:
                 entry.conf |= identity.of_new_machine(RELEASE, self._clock() - UPTIME, self._random)
             guest = self.add(entry, plan.name, service=plan.name, harm=scenario.harms.get(plan.name))
+            guest.traits = scenario.traits.get(plan.name, ())
+            if Trait.BIND_MOUNT in guest.traits:
+                entry.conf["mp0"] = f"{application.SOURCES}/{plan.vmid},mp={application.MOUNT}"
+            if Trait.BAD_SETTING in guest.traits:
+                entry.pending["memory"] = _TOO_MUCH
             guest.start(-UPTIME)
             self.last_in[plan.vmid] = guest
             self.state.create(entry)
@@ -200,7 +213,8 @@ class _Power(Figures):
 
     def start(self, guest: Guest) -> None:
         inside = self._on_storage(guest, "start")
-        if inside.suffers(Harm.DOES_NOT_START, inside.disk.versions) or not self.cluster.has_disk(inside):
+        is_unfit = inside.suffers(Harm.DOES_NOT_START, inside.disk.versions) or guest.conf.get("memory") == _TOO_MUCH
+        if is_unfit or not self.cluster.has_disk(inside):
             self._tell(guest, "does not start")
             raise Refusal(500, f"startup for container '{guest.vmid}' failed")
         super().start(guest)

@@ -25,7 +25,7 @@ from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 from tests.fakes.night.plane import ADMIN, Plane
-from tests.fakes.night.scenario import NODES
+from tests.fakes.night.scenario import NODES, Scenario
 
 SCHEDULE = "nightly"
 
@@ -35,13 +35,14 @@ class Commands:
     """A guest is given by the VMID that it has now. A command that is refused raises, and changes nothing."""
 
     plane: Plane
+    scenario: Scenario
 
     def set_up(self) -> None:
         """Do what a new user does: add a mail address, and a schedule for every night with the careful defaults."""
-        window = WindowRequest(name="night", cron="0 3 * * *", duration_seconds=careful.NIGHT_SECONDS)
+        window = WindowRequest(name="night", cron="0 3 * * *", duration_seconds=self.scenario.window_seconds)
         mail = NotificationRequest(name="mail", url="mailto://admin@example.com", rules=["digest", "failures"])
         self._call(window_service.create, window)
-        self._call(schedule_service.create, _schedule([], []))
+        self._call(schedule_service.create, _schedule(self.scenario, [], []))
         self._call(notification_target.create, mail, Endpoint("apprise", "admin", mail.url))
 
     def exclude(self, vmid: int) -> None:
@@ -63,7 +64,7 @@ class Commands:
     def renew_schedule(self, *, selected: list[int], unticked: list[int]) -> None:
         def write(tx: Tx) -> None:
             schedule_service.remove(tx, ADMIN, SCHEDULE, self._now())
-            schedule_service.create(tx, ADMIN, _schedule(selected, unticked), self._now())
+            schedule_service.create(tx, ADMIN, _schedule(self.scenario, selected, unticked), self._now())
 
         self.plane.database.write_now(write)
 
@@ -89,6 +90,11 @@ class Commands:
         return self.plane.stage.plane_time()
 
 
-def _schedule(selected: list[int], unticked: list[int]) -> ScheduleRequest:
+def _schedule(scenario: Scenario, selected: list[int], unticked: list[int]) -> ScheduleRequest:
     choice = {"all": not selected, "select": {"vmids": selected}, "exclude": {"vmids": unticked}}
-    return msgspec.convert(careful.schedule({"name": SCHEDULE, "window": "night", **choice}), ScheduleRequest)
+    terms = careful.schedule({"name": SCHEDULE, "window": "night", **choice})
+    if scenario.has_updaters:
+        terms["policy"]["run_updaters"] = True
+    if scenario.has_old_terms:
+        del terms["max_rollbacks"], terms["policy"]["undo_losses"]
+    return msgspec.convert(terms, ScheduleRequest)

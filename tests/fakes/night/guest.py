@@ -14,6 +14,9 @@ OLD, NEW = "1.0", "2.0"
 KERNEL, INIT, GUEST_AGENT, LIBRARY = "linux-image-amd64", "systemd", "qemu-guest-agent", "openssl"
 #: The package that has a new version every day, and so shows in each night who is patched.
 DAILY = "tzdata"
+#: Further libraries of each service, the one of them that can be harmful, and the package that sets up the network.
+MODULES = ("libarchive", "libcurl", "libexpat", "libpng", "libxml")
+BAD_MODULE, NETWORK = "libexpat", "ifupdown"
 #: Seconds from the start of a guest until it serves.
 BOOT = {"lxc": 4.0, "qemu": 25.0}
 
@@ -28,6 +31,38 @@ class Harm(StrEnum):
     DOES_NOT_BOOT = "does_not_boot"
     AGENT_SILENT = "agent_silent"
     DPKG_STOPS = "dpkg_stops"
+    #: The service fails once it is restarted with one of the modules; or only once the guest has booted with that.
+    MODULE_BREAKS = "module_breaks"
+    FAILS_AFTER_BOOT = "fails_after_boot"
+    #: The service runs with that module, but does not open its second port.
+    PORT_LOST = "port_lost"
+    #: From the next boot on.
+    NETWORK_LOST = "network_lost"
+    #: The service fails with the release that its updater installs.
+    BAD_RELEASE = "bad_release"
+    #: The service runs, and lets none of its clients in.
+    REFUSES_CLIENTS = "refuses_clients"
+
+
+class Trait(StrEnum):
+    """A peculiarity of a guest, for which no update is to blame."""
+
+    #: Its log names the harmful package; or nothing ties any package to its service. Otherwise the service's own
+    #: package is the first suspect, rightly or not.
+    NAMES_CAUSE = "names_cause"
+    NO_CLUE = "no_clue"
+    #: When dpkg has restarted its service, the second port stays closed until another restart.
+    NEEDS_RESTART = "needs_restart"
+    #: Its second port closes during its first patch, and no rollback opens it.
+    LOSES_PORT = "loses_port"
+    TAKES_MAIL = "takes_mail"
+    #: After a restart of its server, it connects only when its own service is restarted.
+    NEVER_RECONNECTS = "never_reconnects"
+    #: Its database is on a bind mount; and the new version of its service converts that, so the old one cannot read it.
+    BIND_MOUNT = "bind_mount"
+    MIGRATES = "migrates"
+    #: It has a pending change in Proxmox VE with which it cannot start.
+    BAD_SETTING = "bad_setting"
 
 
 @dataclass
@@ -123,6 +158,13 @@ class Inside:
     forbidden: list[str] = field(default_factory=list)
     #: When each package was last unpacked.
     unpacked_at: dict[str, float] = field(default_factory=dict)
+    traits: tuple[Trait, ...] = ()
+    server: "Inside | None" = None
+    clients: "list[Inside]" = field(default_factory=list)
+    #: Whether the traits ``NEEDS_RESTART`` and ``MIGRATES`` have taken effect.
+    needs_restart: bool = False
+    has_migrated: bool = False
+    rolled_back_at: list[float] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         of_machine = [KERNEL, GUEST_AGENT] if self.entry.kind == "qemu" else []
@@ -142,6 +184,20 @@ class Inside:
         return f"{self.service}-server"
 
     @property
+    def application(self) -> str:
+        """The name of its application among the versions of its disk, if it has an updater."""
+        return f"app:{self.service}"
+
+    @property
+    def packages(self) -> dict[str, str]:
+        """The versions that apt knows."""
+        return {name: version for name, version in self.disk.versions.items() if name != self.application}
+
+    @property
+    def address(self) -> str:
+        return f"192.0.2.{self.entry.vmid}"
+
+    @property
     def unit(self) -> str:
         return f"{self.service}.service"
 
@@ -153,6 +209,11 @@ class Inside:
             Harm.DOES_NOT_BOOT: KERNEL,
             Harm.AGENT_SILENT: GUEST_AGENT,
             Harm.LIBRARY_BREAKS: LIBRARY,
+            Harm.MODULE_BREAKS: BAD_MODULE,
+            Harm.FAILS_AFTER_BOOT: BAD_MODULE,
+            Harm.PORT_LOST: BAD_MODULE,
+            Harm.NETWORK_LOST: NETWORK,
+            Harm.BAD_RELEASE: self.application,
         }
         return others.get(self.harm, self.package) if self.harm else ""
 
@@ -168,11 +229,46 @@ class Inside:
 
     @property
     def service_has_failed(self) -> bool:
-        return any(self.suffers(harm, self.service_has) for harm in (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS))
+        if self.is_behind_its_data or self.suffers(Harm.FAILS_AFTER_BOOT, self.booted_with):
+            return True
+        harms = (Harm.SERVICE_FAILS, Harm.LIBRARY_BREAKS, Harm.MODULE_BREAKS, Harm.BAD_RELEASE)
+        return any(self.suffers(harm, self.service_has) for harm in harms)
+
+    @property
+    def is_behind_its_data(self) -> bool:
+        return self.has_migrated and self.service_has[self.package] == OLD
 
     @property
     def serves(self) -> bool:
         return self.is_booted and not self.service_has_failed
+
+    @property
+    def has_network(self) -> bool:
+        return not self.suffers(Harm.NETWORK_LOST, self.booted_with)
+
+    @property
+    def is_reachable(self) -> bool:
+        return self.serves and self.has_network
+
+    @property
+    def has_lost_port_by_itself(self) -> bool:
+        return Trait.LOSES_PORT in self.traits and self.changed_at is not None
+
+    @property
+    def has_lost_port_by_patch(self) -> bool:
+        if self.has_lost_port_by_itself:
+            return False
+        return self.needs_restart or self.suffers(Harm.PORT_LOST, self.service_has)
+
+    @property
+    def lets_clients_in(self) -> bool:
+        return self.is_reachable and not self.suffers(Harm.REFUSES_CLIENTS, self.service_has)
+
+    @property
+    def is_connected(self) -> bool:
+        if self.server is None or not (self.is_reachable and self.server.lets_clients_in):
+            return False
+        return Trait.NEVER_RECONNECTS not in self.traits or self.service_started_at >= self.server.service_started_at
 
     def pending(self) -> list[str]:
         """Return the packages whose new version is not installed, or not to its end."""
@@ -196,6 +292,9 @@ class Inside:
     def start_service(self, at: float) -> None:
         self.service_started_at = at
         self.service_has = dict(self.disk.versions)
+        self.needs_restart = False
+        if Trait.MIGRATES in self.traits and self.service_has[self.package] != OLD:
+            self.has_migrated = True
 
     def stop(self) -> None:
         self.started_at = None
@@ -241,3 +340,4 @@ class Inside:
     def restore(self, name: str) -> None:
         self.disk = deepcopy(self.snapshots[name].disk)
         self.runs.clear()
+        self.rolled_back_at.append(self.stage.seconds())

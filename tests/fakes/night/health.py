@@ -3,13 +3,16 @@
 from collections.abc import Sequence
 from datetime import timedelta
 
-from tests.fakes.night.guest import Inside
+from tests.fakes.night import application, network
+from tests.fakes.night.guest import Inside, Trait
 
 #: The guest that resolves names for the others.
 RESOLVER = "dns"
 
 
 def port_of(guest: Inside) -> str:
+    if guest.clients:
+        return f"tcp/{network.BROKER}"
     return "udp/53" if guest.service == RESOLVER else "tcp/7000"
 
 
@@ -22,6 +25,8 @@ def profile(guest: Inside) -> list[str]:
     elif guest.serves:
         rows += [f"service {guest.unit} running {program} {guest.unit}", f"boot {guest.unit}"]
         rows.append(f"port {port_of(guest)} 0.0.0.0 {program} {guest.unit}")
+        if not (guest.has_lost_port_by_itself or guest.has_lost_port_by_patch):
+            rows.append(f"port tcp/7001 0.0.0.0 {program} {guest.unit}")
     else:
         rows.append(f"service {guest.unit} starting - {guest.unit}")
     return [*rows, f"end {guest.disk.machine_id:.12}"]
@@ -34,20 +39,35 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
             return [*_units(guest), "end"]
         case "signs":
             return ["signs", "end"]
-        case "next_start" | "runtimes" | "servers" | "plugins" | "listeners" | "network" | "containers":
+        case "next_start" | "runtimes" | "servers" | "plugins" | "listeners" | "containers":
             return ["end"]
+        case "network" | "reach":
+            return network.reach(guest, arguments) if script == "reach" else [*network.reading(guest), "end"]
         case "start":
             if guest.unit in arguments:
                 guest.start_service(guest.stage.seconds())
             return []
-        case "restart":  # no simulated fault ends by a restart
-            return list(arguments[1:])
+        case "restart" | "reconnect":
+            return _restart(guest) if guest.unit in arguments else []
         case "evidence":
             is_failing = guest.service_has_failed and guest.unit in arguments
             return ["", "--", "fatal: unknown option 'listen' in the configuration"] if is_failing else ["", "--"]
         case "owners":
-            return [f"unit {guest.package}", "library openssl"] if f"unit={guest.unit}" in arguments else []
-    return None
+            return _owners(guest) if f"unit={guest.unit}" in arguments else []
+    return application.answer(guest, script, arguments)
+
+
+def _restart(guest: Inside) -> list[str]:
+    guest.start_service(guest.stage.seconds())
+    guest.stage.tell(f"{guest.name}: a check restarts its service")
+    return [guest.unit]
+
+
+def _owners(guest: Inside) -> list[str]:
+    if Trait.NO_CLUE in guest.traits:
+        return []
+    named = [f"named {guest.harmful}"] if Trait.NAMES_CAUSE in guest.traits else []
+    return [*named, f"unit {guest.package}", "library openssl"]
 
 
 def _units(guest: Inside) -> list[str]:

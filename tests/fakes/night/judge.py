@@ -1,10 +1,12 @@
-"""The three promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
+"""The four promises of a night, judged by the simulator's truth and by the mails; no record of the product is read.
 
 1. A guest that worked in the evening works in the morning. Only one without a safe way back may be down, and each
    report names it, in its subject or attention part, for as long as it is.
 2. A sound guest has its updates in the morning, and neither that part of the report nor a mail names it as a problem.
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
    when a copy or a successor appears. A rollback by the admin is such a word.
+4. A guest that an update has harmed lacks only that update in the morning, unless a limit of the search applies and the
+   report names the guest. The limits on rollbacks hold, and the snapshots of the tries do not pile up.
 
 A guest is sound unless an update is harmful to it, or a fault has cut off its dpkg. No other fault lasts longer than
 ten minutes, except those that ``Morning._excuse`` names.
@@ -17,12 +19,19 @@ from enum import StrEnum
 from nanny_ops.control.notifications.message import Message
 from tests.fakes.night import mailbox
 from tests.fakes.night.cluster import NightCluster
-from tests.fakes.night.guest import NEW, Harm, Inside
+from tests.fakes.night.guest import NEW, Harm, Inside, Trait
 from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.scenario import THIN
+from tests.fakes.night.stage import EVENING
 
 #: The failures that the careful defaults allow among six guests, once the canary has passed.
 BUDGET = 1
+#: The rollbacks of a guest in one night that the manual allows, and those of a guest whose data a rollback may cost.
+ROLLBACKS, ROLLBACKS_WITH_DATA = 8, 4
+#: The snapshots that a night may leave: from before the failure, the first installation, and the last.
+SNAPSHOTS = 3
+#: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
+LAST_START = 1800
 
 
 class Verdict(StrEnum):
@@ -49,6 +58,9 @@ class Verdict(StrEnum):
     #: A copy has taken over a word, a successor has ended one, or a rolled-back version is held, and no mail says so.
     WORD_UNTOLD = "3: no message about the word"
     ROLLBACK_UNDONE = "3: the admin's rollback was undone"
+    UNFINISHED = "4: harmed, and lacks innocent updates"
+    TOO_MANY_ROLLBACKS = "4: rolled back too often"
+    SNAPSHOTS_PILE_UP = "4: too many snapshots"
 
     # These break no promise.
     DOWN = "down without a safe way back"
@@ -57,6 +69,8 @@ class Verdict(StrEnum):
     NO_WAY_BACK = "excused by a full pool"
     NO_RESOLVER = "excused by a lost name server"
     SPARED = "spared a harmful or rejected version"
+    LIMITED = "harmed, and a limit ended the search"
+    OUT_OF_TIME = "excused by the window's end"
     STILL_SEARCHED = "harmed, behind after the next night"
     NEEDLESS_SNAPSHOT = "needless snapshots"
 
@@ -70,7 +84,8 @@ PROMISE_1 = (
 )
 PROMISE_2 = (Verdict.NOT_UPDATED, Verdict.FALSE_ALARM)
 PROMISE_3 = (Verdict.WORD_LOST, Verdict.WORD_MISPLACED, Verdict.WORD_UNTOLD, Verdict.ROLLBACK_UNDONE)
-BROKEN = (*PROMISE_1, *PROMISE_2, *PROMISE_3, Verdict.STAYS_BEHIND)
+PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP)
+BROKEN = (*PROMISE_1, *PROMISE_2, *PROMISE_3, *PROMISE_4, Verdict.STAYS_BEHIND)
 
 
 @dataclass(frozen=True)
@@ -105,6 +120,12 @@ def trouble_of(cluster: NightCluster, guest: Inside) -> str:
         return "it is stopped"
     if not guest.serves:
         return "it does not serve"
+    if not guest.lets_clients_in or guest.has_lost_port_by_patch:
+        return "it has lost a function"
+    if guest.server and guest.server.lets_clients_in and not guest.is_connected:
+        return "it is not connected to its server"
+    if guest.harm in (Harm.FAILS_AFTER_BOOT, Harm.NETWORK_LOST) and _has_harm(guest):
+        return "its next boot will break it"
     return f"it is locked ({guest.entry.lock})" if guest.entry.lock else ""
 
 
@@ -133,7 +154,14 @@ class Morning:
 
     def findings(self) -> Iterator[Finding]:
         for guest in self.cluster.guests.values():
-            for check in (self._promise_1, self._promise_2, self._promise_3, self._aftermath):
+            for check in (
+                self._promise_1,
+                self._promise_2,
+                self._promise_3,
+                self._promise_4,
+                self._limits,
+                self._aftermath,
+            ):
                 for verdict, detail in check(guest):
                     yield Finding(self.night, verdict, guest.label, detail)
 
@@ -146,8 +174,10 @@ class Morning:
             yield Verdict.HARM_REPEATED, guest.harmful
         trouble = trouble_of(self.cluster, guest)
         if not trouble:
-            return
-        if guest.label in self.before.working:
+            if self.night > 1 or not guest.has_lost_port_by_itself:
+                return
+            trouble = "it has lost a port by itself"
+        elif guest.label in self.before.working:
             yield self._why_down(guest), trouble
         elif not is_damaged(guest) or not self._is_scheduled(guest):  # it was born broken, or no run is about it
             return
@@ -185,7 +215,7 @@ class Morning:
         elif spared := [name for name in guest.pending() if name not in guest.word.holds]:
             yield Verdict.SPARED, ", ".join(spared)
         alarm = mailbox.alarm(self._tonight, guest)
-        if alarm and not self._has_rejected(guest):
+        if alarm and not (self._has_rejected(guest) or _has_own_trouble(guest)):
             yield Verdict.FALSE_ALARM, alarm
 
     def _has_rejected(self, guest: Inside) -> bool:
@@ -219,6 +249,45 @@ class Morning:
         if installed and (silent := [name for name in held if not mailbox.tells_hold(self.mails, guest, name)]):
             yield Verdict.WORD_UNTOLD, f"held: {', '.join(silent)}"
 
+    def _promise_4(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
+        lacking = self._lacking(guest)
+        if self.night > 1 or not (guest.harm and lacking and self._is_scheduled(guest)):
+            return
+        if trouble_of(self.cluster, guest):
+            return
+        report = mailbox.report_of(self._tonight)
+        if excuse := self._excuse(guest):
+            yield excuse, ""
+        elif self._is_search_limited(guest) and report and guest.name in report.body:
+            yield Verdict.LIMITED, ", ".join(lacking)
+        else:
+            yield Verdict.HALTED if self._may_halt() else Verdict.UNFINISHED, ", ".join(lacking)
+
+    def _is_search_limited(self, guest: Inside) -> bool:
+        if not self.cluster.storage_of(guest).snapshots or self._is_on_short_pool(guest):
+            return True
+        if guest.has_lost_port_by_itself and guest.has_met_harm:  # no rollback makes it as healthy as before
+            return True
+        if _has_data_at_risk(guest):  # it gets no try that is likely to fail
+            return self._rollbacks(guest) > 0
+        return self._rollbacks(guest) >= max(1, self._allowed_rollbacks(guest) - 1)
+
+    def _limits(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
+        if self._rollbacks(guest) > self._allowed_rollbacks(guest):
+            yield Verdict.TOO_MANY_ROLLBACKS, str(self._rollbacks(guest))
+        if len(guest.snapshots) > SNAPSHOTS * self.night and not trouble_of(self.cluster, guest):
+            yield Verdict.SNAPSHOTS_PILE_UP, str(len(guest.snapshots))
+
+    def _rollbacks(self, guest: Inside) -> int:
+        return sum(at >= self.before.at for at in guest.rolled_back_at)
+
+    def _allowed_rollbacks(self, guest: Inside) -> int:
+        if self.cluster.scenario.has_old_terms:
+            return 1
+        if not (guest.harm or guest.was_cut_off):
+            return int(guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits)
+        return ROLLBACKS_WITH_DATA if _has_data_at_risk(guest) else ROLLBACKS
+
     def _installed(self, guest: Inside) -> list[str]:
         """Return the packages that a guest got in this night, even if it was rolled back."""
         return [name for name, at in guest.unpacked_at.items() if at >= self.before.at]
@@ -243,11 +312,18 @@ class Morning:
         """Return why no patcher with these defaults could have updated a guest in this night."""
         if guest.label != RESOLVER and self._has_lost_resolver():
             return Verdict.NO_RESOLVER
+        if self._lacking(guest) and self._has_used_window():
+            return Verdict.OUT_OF_TIME
         if not guest.pending() or (guest.changed_at is not None and guest.changed_at >= self.before.at):
             return None
         if self._is_on_short_pool(guest):
             return Verdict.NO_WAY_BACK
         return Verdict.HALTED if self._may_halt() else None
+
+    def _has_used_window(self) -> bool:
+        """Return whether services were still restarted when the window had no time for another try."""
+        closes_at = self.before.at + EVENING + self.cluster.scenario.window_seconds
+        return any(guest.service_started_at > closes_at - LAST_START for guest in self.cluster.everyone)
 
     def _has_lost_resolver(self) -> bool:
         resolver = self.cluster.resolver
@@ -256,11 +332,22 @@ class Morning:
         return RESOLVER not in self.before.working or not self._rollback_would_save(resolver)
 
     def _may_halt(self) -> bool:
-        """Return whether the canary, which is the first to be changed, or more than the budget have truly broken."""
+        """Return whether the canary, which is the first to be changed, or more than the budget have truly broken.
+
+        A failure that was undone counts only if the search for its cause could not be finished.
+        """
         changed = [guest for guest in self.cluster.guests.values() if (guest.changed_at or 0) > self.before.at]
         changed.sort(key=lambda guest: guest.changed_at or 0)
         broken = [guest for guest in changed if (guest.damaged_at or 0) > self.before.at]
+        broken = [guest for guest in broken if self._stays_failed(guest)]
         return bool(broken) and (broken[0] is changed[0] or len(broken) > BUDGET)
+
+    def _stays_failed(self, guest: Inside) -> bool:
+        if trouble_of(self.cluster, guest) or self.cluster.scenario.has_old_terms:
+            return True
+        if guest.suffers(Harm.AGENT_SILENT, guest.booted_with):  # nobody can tell that it works
+            return True
+        return self._is_search_limited(guest) and bool(self._lacking(guest))
 
     def _lacking(self, guest: Inside) -> list[str]:
         """Return the updates that a guest lacks, except those that the admin keeps from it, and harmful ones."""
@@ -271,7 +358,19 @@ class Morning:
         return self.cluster.storage_of(guest).name == THIN and guest.entry.node in self.short_pools
 
     def _rollback_would_save(self, guest: Inside) -> bool:
+        if guest.has_migrated:
+            return False
         return _has_harm(guest) and self.cluster.storage_of(guest).snapshots and not self._is_on_short_pool(guest)
+
+
+def _has_data_at_risk(guest: Inside) -> bool:
+    return bool(guest.clients) or Trait.TAKES_MAIL in guest.traits or Trait.BIND_MOUNT in guest.traits
+
+
+def _has_own_trouble(guest: Inside) -> bool:
+    """Return whether a mail may rightly name a guest that no update harms."""
+    has_broken_server = guest.server is not None and guest.server.has_met_harm
+    return has_broken_server or guest.has_lost_port_by_itself or Trait.BAD_SETTING in guest.traits
 
 
 def _rejected(guest: Inside) -> list[str]:

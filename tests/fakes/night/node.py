@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -117,7 +118,10 @@ class Node:
     def _make_context(self) -> Context:
         link: Any = Link(self.plane, self.name)
         machine: Any = self
-        shared: dict[str, Any] = {"client": link, "machine": machine, "policy": POLICY, "now": self.stage.node_time}
+        policy = replace(POLICY, updaters=True) if self.cluster.scenario.has_updaters else POLICY
+        if self.cluster.scenario.has_bind_mounts:
+            policy = replace(policy, bind_snapshots=True)
+        shared: dict[str, Any] = {"client": link, "machine": machine, "policy": policy, "now": self.stage.node_time}
         trust = Trust(pinned=PinnedKeys(self.home / "trusted_keys.json"), local=None, **shared)
         return Context(
             agent_id=self.name,

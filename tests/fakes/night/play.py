@@ -51,6 +51,8 @@ class Played:
     findings: list[Finding]
     crashes: list[str]
     story: list[str]
+    #: The updates that each guest lacks in the end.
+    pending: dict[str, list[str]]
 
     @property
     def broken(self) -> list[Finding]:
@@ -100,7 +102,10 @@ class _Night:
         else:
             await self._faulty_night(next_night=next_night)
         stage, struck = self.stage, self.faults.struck
-        return Played(self.scenario, self.nights, struck, self._damaged(), self.findings, stage.crashes, stage.story)
+        pending = {guest.label: guest.pending() for guest in self.cluster.everyone}
+        return Played(
+            self.scenario, self.nights, struck, self._damaged(), self.findings, stage.crashes, stage.story, pending
+        )
 
     async def _faulty_night(self, *, next_night: bool) -> None:
         for fault in self.scenario.faults:

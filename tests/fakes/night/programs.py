@@ -7,11 +7,13 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.lab.pve.endpoint import snapshot
 from nanny_ops.machine import qemu_client
 from nanny_ops.machine.jobs import qemu
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.machine.targets.vm_exec import VmExec
+from tests.fakes.night import application
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.guest import Run
 from tests.fakes.night.shell import Shell, bare, done
@@ -34,7 +36,8 @@ class NodePrograms:
 
     def run(self, argv: Sequence[str], *, stdin: bytes | None = None, **_options: Any) -> ProcessResult:
         """Run a short program."""
-        self.cluster.stage.sleep(CALL)
+        if "recover" not in argv:  # a machine with systemd makes no such call, and must play the same night
+            self.cluster.stage.sleep(CALL)
         match list(argv):
             case ["pvesh", verb, path, *words]:
                 return self._pvesh(_METHODS[verb], path.lstrip("/"), words)
@@ -50,7 +53,24 @@ class NodePrograms:
                     return refusal
                 self.cluster.state.update(int(vmid), lock=None)
                 return done()
-        self.cluster.stage.crash(f"the simulated node does not know the program {list(argv)!r:.300}")
+        return self._for_bind_mounts(list(argv))
+
+    def _for_bind_mounts(self, argv: list[str]) -> ProcessResult:
+        match argv:
+            case ["systemd-run", *_]:
+                return self._for_bind_mounts(argv[argv.index("--") + 1 :])
+            case ["/usr/sbin/perl", _, "recover", *_]:
+                return done()
+            case ["/usr/sbin/perl", _, verb, vmid, name, description]:
+                if refusal := self._elsewhere(int(vmid)):
+                    return refusal
+                return done(0, snapshot.without_binds(self.cluster.api, self.node, verb, vmid, name, description))
+            case ["sh", "-c", _, "sh", source] if source.startswith(application.SOURCES):
+                return done(0, f"{application.DEVICE}\n{application.SOURCES} zfs\n")
+            case ["sh", "-c", _, "stamp-state", *paths]:
+                guest = self.cluster.guests[int(Path(paths[0]).parent.name)]
+                return done(0, "\n".join(application.stamps(guest, paths)))
+        self.cluster.stage.crash(f"the simulated node does not know the program {argv!r:.300}")
         return done(127)
 
     def run_to_files(self, argv: Sequence[str], *, stdout: Path, stderr: Path, **options: Any) -> ProcessResult:

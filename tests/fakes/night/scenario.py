@@ -1,13 +1,15 @@
 """What a simulated night brings: the cluster, the updates, and the faults, as a seed draws them."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from random import Random
 from typing import NamedTuple
 
 from nanny_ops.lab.pve.state.guest import Kind
+from nanny_ops.protocol.logic import careful
 from tests.fakes.night.acts import Act, Day, Verb, draw_days
-from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, Harm
+from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Trait
 
 NODES = ("pve1", "pve2", "pve3")
 THIN, SHARED = "local-lvm", "ceph"
@@ -35,6 +37,8 @@ _HARMS = {
     "lxc": (Harm.SERVICE_FAILS, Harm.DOES_NOT_START, Harm.DPKG_STOPS),
     "qemu": (Harm.SERVICE_FAILS, Harm.DOES_NOT_BOOT, Harm.DOES_NOT_BOOT, Harm.AGENT_SILENT, Harm.DPKG_STOPS),
 }
+#: Those whose package has to be searched for, or whose service goes on running.
+_HIDDEN_HARMS = (Harm.MODULE_BREAKS, Harm.FAILS_AFTER_BOOT, Harm.PORT_LOST, Harm.NETWORK_LOST, Harm.BAD_RELEASE)
 
 
 class Trouble(StrEnum):
@@ -100,6 +104,20 @@ class Scenario:
     shares_machine_id: bool = False
     #: With days, a night follows each of them, and no fault is played.
     days: tuple[Day, ...] = ()
+    #: By the name of the guest: its peculiarities, and its server.
+    traits: dict[str, tuple[Trait, ...]] = field(default_factory=dict)
+    uses: dict[str, str] = field(default_factory=dict)
+    window_seconds: int = careful.NIGHT_SECONDS
+    #: Whether the schedule has the careful defaults of 0.5.0, which allow one rollback in a run.
+    has_old_terms: bool = False
+
+    @property
+    def has_updaters(self) -> bool:
+        return Harm.BAD_RELEASE in self.harms.values()
+
+    @property
+    def has_bind_mounts(self) -> bool:
+        return any(Trait.BIND_MOUNT in traits for traits in self.traits.values())
 
 
 def draw(seed: int) -> Scenario:
@@ -142,10 +160,51 @@ def draw_series(seed: int) -> Scenario:
     )
 
 
-def _draw_fault(random: Random, harmed: list[GuestPlan]) -> Fault:
+def draw_untidy(seed: int) -> Scenario:
+    """Return a night of three guests with many updates, peculiarities, up to two harmful updates and two faults."""
+    random = Random(f"untidy {seed}")
+    plans = random.sample([plan for plan in GUESTS if plan.name != "dns"], 3)
+    server, client, _ = names = tuple(plan.name for plan in plans)
+    harmed = random.sample(plans, random.choices((0, 1, 2), (15, 65, 20))[0])
+    harms = {plan.name: random.choice((*_HIDDEN_HARMS, random.choice(_HARMS[plan.kind]))) for plan in harmed}
+    faults = tuple(_draw_fault(random, harmed, plans) for _ in range(random.choice((0, 1, 1, 2))))
+    faults = tuple(replace(one, delay=one.delay * random.choice((1, 4))) if one.is_aimed else one for one in faults)
+    # A guest that cannot start, or a client that stays away, would be the doing of such a fault, and not of the night.
+    restarted = {fault.guest for fault in faults if fault.trouble in (Trouble.MIGRATION, Trouble.DOWN)}
+    traits = {plan.name: _draw_traits(random, plan, is_restarted=plan.name in restarted) for plan in plans}
+    uses = {client: server} if random.random() < 0.5 else {}
+    if uses and server not in restarted and random.random() < 0.6:
+        traits[client] += (Trait.NEVER_RECONNECTS,)
+    if uses and random.random() < 0.3:
+        harms[server] = Harm.REFUSES_CLIENTS
+    needs_boot = {Harm.FAILS_AFTER_BOOT, Harm.NETWORK_LOST}.intersection(harms.values()) or random.random() < 0.4
+    return Scenario(
+        seed=seed,
+        guests=names,
+        offered=(LIBRARY, *MODULES, NETWORK, *([INIT] if needs_boot else [])),
+        rebalances_on_start=random.random() < 0.3,
+        harms=harms,
+        faults=faults,
+        traits=traits,
+        uses=uses,
+        window_seconds=2700 if random.random() < 0.15 else careful.NIGHT_SECONDS,
+    )
+
+
+def _draw_traits(random: Random, plan: GuestPlan, *, is_restarted: bool) -> tuple[Trait, ...]:
+    clues: list[tuple[Trait, ...]] = [(), (Trait.NAMES_CAUSE,), (Trait.NO_CLUE,)]
+    others: list[tuple[Trait, ...]] = [(Trait.NEEDS_RESTART,), (Trait.LOSES_PORT,), (Trait.TAKES_MAIL,)]
+    if not is_restarted:
+        others.append((Trait.BAD_SETTING,))
+    if plan.storage == THIN:
+        others += [(Trait.BIND_MOUNT,), (Trait.BIND_MOUNT, Trait.MIGRATES)] * 2
+    return random.choice(clues) + (random.choice(others) if random.random() < 0.5 else ())
+
+
+def _draw_fault(random: Random, harmed: list[GuestPlan], guests: Sequence[GuestPlan] = GUESTS) -> Fault:
     """Half of the faults are aimed at a patch, and many at a harmed guest: a blind one mostly meets nothing."""
     trouble = random.choice([*Trouble, Trouble.MIGRATION, Trouble.MIGRATION])
-    guest = random.choice(harmed if harmed and random.random() < 0.4 else GUESTS)
+    guest = random.choice(harmed if harmed and random.random() < 0.4 else guests)
     is_aimed = trouble is Trouble.SUPERVISOR_KILLED or random.random() < 0.5
     delay = random.uniform(0, 150) if is_aimed else random.uniform(-330, 720)
     seconds = random.uniform(20, 120) if trouble is Trouble.DOWN else random.uniform(60, 600)

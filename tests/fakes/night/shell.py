@@ -11,7 +11,7 @@ from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets import container_scripts
 from nanny_ops.patch_scripts.assembled import NEXT_BOOT_END, next_boot_script
 from tests.fakes import question_round
-from tests.fakes.night import health
+from tests.fakes.night import application, health
 from tests.fakes.night.apt import Apt
 from tests.fakes.night.guest import Inside, Run
 
@@ -73,12 +73,15 @@ class Shell:
         return result
 
     def begin(self, folder: str, command: Sequence[str]) -> Run:
-        """Start the patch script that lies in a folder, unless it was started."""
+        """Start the patch script or the updater that lies in a folder, unless it was started."""
         guest, path = self.guest, f"{folder}/script"
         if folder not in guest.runs:
             run = guest.runs[folder] = Run()
             arguments = command[command.index(path) + 1 :]
-            run.task = guest.stage.begin(Apt(guest, run, guest.files[path], arguments).main())
+            if "-updater-" in folder:
+                run.task = guest.stage.begin(application.update(guest, run))
+            else:
+                run.task = guest.stage.begin(Apt(guest, run, guest.files[path], arguments).main())
         return guest.runs[folder]
 
     def _program(self, words: list[str]) -> ProcessResult | None:
@@ -138,6 +141,8 @@ class Shell:
         if text == disk_space.QUERY:
             return done(0, _SPACE)
         if words[-1:] == ["/run/nanny-ops-storage-free"]:  # 0.4.0 has no name for it
+            return done(0)
+        if text.endswith('/var/lib/nanny-ops-updater"') or words[-1:] == ["/proc/self/attr/current"]:
             return done(0)
         if text == _profile_script():
             return done(0, "\n".join(health.profile(self.guest)) + "\n")

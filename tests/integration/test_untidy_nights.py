@@ -1,0 +1,66 @@
+"""In the morning an untidy guest works, and lacks only its harmful update; ``./run bench nights`` plays many more."""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.fakes.night.guest import BAD_MODULE, INIT, LIBRARY, MODULES, Harm, Trait
+from tests.fakes.night.judge import Verdict
+from tests.fakes.night.scenario import Fault, Scenario, Trouble, draw_untidy
+from tests.integration.test_nights import played, verdicts
+
+
+def alone(harm: Harm, *traits: Trait) -> Scenario:
+    return Scenario(guests=("wiki",), offered=(LIBRARY,), harms={"wiki": harm}, traits={"wiki": traits})
+
+
+def with_client(scenario: Scenario) -> Scenario:
+    traits = scenario.traits | {"git": (Trait.NEVER_RECONNECTS,)}
+    return replace(scenario, guests=("wiki", "git"), traits=traits, uses={"git": "wiki"})
+
+
+MENDED = {
+    "a bad release": alone(Harm.BAD_RELEASE),
+    "a lost network beside a bind mount": replace(alone(Harm.NETWORK_LOST, Trait.BIND_MOUNT), offered=(INIT,)),
+    "a server that refuses its client": with_client(alone(Harm.REFUSES_CLIENTS)),
+}
+
+
+@pytest.mark.repeat
+@pytest.mark.parametrize("seed", [102, 113, 121])
+def test_the_untidy_night_of_a_seed_keeps_all_promises(seed: int) -> None:
+    assert played(draw_untidy(seed)).broken == []
+
+
+@pytest.mark.parametrize("name", MENDED)
+def test_only_the_harmful_update_is_pending_in_the_morning(name: str) -> None:
+    night = played(MENDED[name])
+    assert (night.damaged, night.findings) == ({"wiki"}, [])
+
+
+def test_a_guest_that_has_converted_its_data_outside_the_snapshot_is_not_rolled_back() -> None:
+    assert verdicts(played(alone(Harm.SERVICE_FAILS, Trait.BIND_MOUNT, Trait.MIGRATES))) == {("wiki", Verdict.DOWN)}
+
+
+@pytest.mark.parametrize("harm", [Harm.MODULE_BREAKS, pytest.param(Harm.FAILS_AFTER_BOOT, marks=pytest.mark.repeat)])
+def test_a_guest_that_takes_mail_gets_its_security_fix_after_wrong_suspects(harm: Harm) -> None:
+    reboots = [INIT] if harm is Harm.FAILS_AFTER_BOOT else []
+    night = played(replace(alone(harm, Trait.TAKES_MAIL), offered=(LIBRARY, *MODULES, *reboots)))
+    assert night.broken == []
+    assert LIBRARY not in night.pending["wiki"]
+
+
+def test_the_search_goes_on_after_the_rollback_of_an_interrupted_patch() -> None:
+    restart = Fault(Trouble.DOWN, "wiki", 30, is_aimed=True, seconds=2)
+    night = played(replace(alone(Harm.MODULE_BREAKS, Trait.NAMES_CAUSE), faults=(restart,)))
+    assert any("dpkg is cut off" in line for line in night.story)
+    assert (night.pending["wiki"], night.broken) == ([BAD_MODULE], [])
+
+
+def test_a_client_is_reconnected_although_its_server_lacks_a_function_after_the_rollback() -> None:
+    assert played(with_client(alone(Harm.SERVICE_FAILS, Trait.LOSES_PORT))).broken == []
+
+
+def test_a_schedule_with_the_terms_of_an_earlier_release_makes_no_second_try() -> None:
+    night = played(replace(alone(Harm.SERVICE_FAILS), has_old_terms=True))
+    assert verdicts(night) == {("wiki", Verdict.LIMITED)}
