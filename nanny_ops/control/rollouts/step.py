@@ -31,7 +31,7 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import progress as try_progress
+from nanny_ops.control.rollouts.tries.progress import is_on_clone, is_open
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
@@ -211,7 +211,7 @@ def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
         return False
     if not (run.ring_counts()["succeeded"] and lock.are_all_that_is_left(run)):
         return False
-    if any(try_progress.is_open(target) for target in ready):  # its failure counts in this ring
+    if any(is_open(target) for target in ready):  # its failure counts in this ring
         return False
     for target in ready:
         transition.change(run, target, replace(target, ring=len(progress.rings) - 1))
@@ -272,7 +272,7 @@ def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
         target, is_try = entry
         return target.step == "patch", lock.is_waiting(target), is_try
 
-    return sorted(((target, try_progress.is_on_clone(run, target)) for target in ready), key=turn)
+    return sorted(((target, is_on_clone(run, target)) for target in ready), key=turn)
 
 
 def _room(run: Run, running: int) -> int:
@@ -284,7 +284,7 @@ def _room(run: Run, running: int) -> int:
     if not running or not (run.request.compares_services or run.request.continues):
         return limit
     targets = rollout_store.in_state(run.tx, run.progress, "running")
-    tries = sum(try_progress.is_on_clone(run, target) for target in targets)
+    tries = sum(is_on_clone(run, target) for target in targets)
     if not run.request.compares_services:
         return limit + tries
     return limit + tries + watched.excused(run.tx, [target.order_id for target in targets], limit)

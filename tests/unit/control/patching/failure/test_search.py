@@ -8,7 +8,7 @@ from itertools import combinations, product
 import msgspec
 import pytest
 
-from nanny_ops.control.patching.failure.search import stored
+from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.pool import Evidence, Pool, Version
 from nanny_ops.control.patching.failure.search.state import Clones, Limits, Search
 
@@ -163,5 +163,5 @@ def test_a_clone_that_breaks_with_what_another_has_passed_with_ends_the_clones()
 def test_a_search_that_an_earlier_release_has_stored_holds_the_same_versions(withheld: int, failures: int) -> None:
     versions = updates(5)
     old = {"blamed": versions[:2], "doubted": versions[1:2], "pool": versions[2:], "has_cause": True, "tries": None}
-    search = msgspec.convert(stored.upgraded(old | {"withheld": withheld, "failures": failures}), Search)
+    search = msgspec.convert(stored_search.upgraded(old | {"withheld": withheld, "failures": failures}), Search)
     assert search.held == versions[: 2 + withheld]
