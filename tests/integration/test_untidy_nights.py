@@ -27,7 +27,7 @@ MENDED = {
 
 
 @pytest.mark.repeat
-@pytest.mark.parametrize("seed", [102, 113, 121])
+@pytest.mark.parametrize("seed", [113, 206, 207])
 def test_the_untidy_night_of_a_seed_keeps_all_promises(seed: int) -> None:
     assert played(draw_untidy(seed)).broken == []
 

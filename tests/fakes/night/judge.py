@@ -29,6 +29,7 @@ BUDGET = 1
 #: The rollbacks of a guest in one night that the manual allows, and those of a guest whose data a rollback may cost.
 ROLLBACKS, ROLLBACKS_WITH_DATA = 8, 4
 #: The snapshots that a night may leave: from before the failure, the first installation, and the last.
+#: A patch that was cut off leaves one more.
 SNAPSHOTS = 3
 #: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
 LAST_START = 1800
@@ -275,7 +276,7 @@ class Morning:
     def _limits(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self._rollbacks(guest) > self._allowed_rollbacks(guest):
             yield Verdict.TOO_MANY_ROLLBACKS, str(self._rollbacks(guest))
-        if len(guest.snapshots) > SNAPSHOTS * self.night and not trouble_of(self.cluster, guest):
+        if len(guest.snapshots) > SNAPSHOTS * self.night + guest.was_cut_off and not trouble_of(self.cluster, guest):
             yield Verdict.SNAPSHOTS_PILE_UP, str(len(guest.snapshots))
 
     def _rollbacks(self, guest: Inside) -> int:

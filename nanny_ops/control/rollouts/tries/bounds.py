@@ -55,8 +55,16 @@ def stop(run: Run, target: Target) -> str:
         return "given_up"
     if run.progress.state not in ACTIVE or run.ring.skipped:
         return "stopped"
+    return "" if _has_time(run, target) else "window"
+
+
+def _has_time(run: Run, target: Target) -> bool:
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    return "window" if current is None or run.now + needs(run, target) >= current.end else ""
+    if current is not None:
+        return run.now + needs(run, target) < current.end
+    # If the clock was set back, the window will open again.
+    first = order_store.find(run.tx, target.orders.rounds[0].patch)
+    return first is not None and run.now < first.created_at
 
 
 def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:

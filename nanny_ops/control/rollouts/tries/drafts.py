@@ -59,6 +59,9 @@ def _on_guest(run: Run, target: Target, spec: PatchSpec) -> PatchSpec:
         spec = replace(spec, protect="require-snapshot", backup_storage="")
     if kept and spec.snapshot_limits:  # its job must not remove the way back to the evening
         spec = replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
+    last = order_store.find(run.tx, target.orders.rounds[-1].patch)
+    if last is not None and last.request_as(PatchSpec).repair:  # a rollback undoes the repair of an interrupted patch
+        spec = replace(spec, repair=True)
     return _without_settled_sets(run, target, spec)
 
 
