@@ -44,7 +44,9 @@ def add_report(tx: Tx, order: StoredOrder, body: dict[str, Any], baseline: str =
 
 
 def replace_report(tx: Tx, order_id: str, body: dict[str, Any]) -> None:
-    """Write the report of an order anew, with what has been learnt since its result."""
+    """Write the report of an order anew, with what has been learnt since its result; its baseline stays."""
+    if baseline := baseline_of(tx, order_id):
+        body = body | {BASELINE: baseline}
     tx.connection.execute(update(patch_reports).where(patch_reports.c.operation_id == order_id).values(body=body))
 
 
