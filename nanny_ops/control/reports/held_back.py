@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure import held_suspects, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
@@ -18,6 +18,7 @@ from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.schedules import work
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.rollout import MAX_TARGETS, PlannedPackage
 from nanny_ops.protocol.text.plural import counted
@@ -115,6 +116,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
             continue
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
+        packages = [*packages, *_held_releases(tx, target, own)]
         held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
@@ -130,6 +132,14 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
             spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
     found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
     return found
+
+
+def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
+    """Return the applications and images that a target leaves after its own failures."""
+    versions = [version for version in own.search.held if not is_for_package_manager(version[0])]
+    listed = held_suspects.of_teams(tx, [target.team_id]) if versions else []
+    offered = {(one.package, one.version) for one in listed if target.place in one.targets}
+    return [PlannedPackage(name=one[0], old_version="", version=one[1]) for one in versions if one in offered]
 
 
 def _stopped_and_broken(tx: Tx, subject: Subject, suspects: Suspects) -> dict[tuple[str, str], ReportItem]:

@@ -212,19 +212,24 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
         search is not None and any(one.order_id == patch_id and one.result == "repaired" for one in search.kept)
     )
     # A last try that had nothing to install has neither a snapshot nor a check to tell of.
-    *earlier, newest = facts.kept if facts.kept and patch_id not in changes_of else (*facts.kept, patch_id)
+    last_try = search.try_of(patch_id) if search else None
+    is_idle = patch_id not in changes_of and not (last_try and last_try.updates)
+    *earlier, newest = facts.kept if facts.kept and is_idle else (*facts.kept, patch_id)
     rechecked = facts.rechecked if changes else None
     noted = notes.of(restored(details.get(newest, {})), rebooted=rebooted, rechecked=rechecked) if is_kept else {}
     noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
     if _verdict(facts).reason("loss_stays"):  # its last check has compared it with a state that had the loss
         noted.pop("checked", None)
+    only_counts = patch is not None and (
+        reason == patch.reason or bool(facts.kept and search and search.stop != "obstacle")
+    )
     return ReportTarget(
         name=facts.name,
         target=facts.target,
         node=facts.node,
         result=result.value,
         outcome=outcome or (patch and patch.outcome) or "",
-        reason="" if result in DONE and patch and reason == patch.reason else reason,
+        reason="" if result in DONE and only_counts else reason,
         order_id=last.id if last else "",
         security=security,
         others=others,
