@@ -243,7 +243,7 @@ class Suspect:
     #: named (the error names its file or module), unit (it owns the failing unit or its program), logged (the stack
     #: trace names its file), configuration (it has changed a file that the service reads), script (its installation
     #: restarts the service), runtime (it belongs to the service's language), library (the service loads or needs it),
-    #: network (it sets up the network, which is lost),
+    #: network (it sets up the network, which is lost), port (it serves a port that clients use),
     #: neighbour (it belongs to another service of the target), installation (dpkg could not install it), and for an
     #: application updater (its updater has changed it) or updater_ran (that has ended with the same version).
     why: Word = ""
@@ -339,6 +339,8 @@ class PatchReport:
     #: After a bad result of the probes: what the failing services said, and the likeliest packages first.
     evidence: Annotated[list[SavedEvidence], MaxLen(MAX_EVIDENCE)] = field(default_factory=list)
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: With ``undo_losses``: the updates behind the ports that others use, which are the suspects if a client breaks.
+    port_owners: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Packages that it was to install in a version that no canary got.
     untested: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     installed: InstalledReport | None = None
@@ -452,6 +454,7 @@ LISTED = {
     "stale": StaleService,
     "evidence": SavedEvidence,
     "suspects": Suspect,
+    "port_owners": Suspect,
     "cautions": Caution,
     "clients": ClientResult,
     "images": ImageUpdate,

@@ -321,6 +321,7 @@ CERTAINTY = {
     "configuration": "likely: it changed a file that the service reads",
     "boot": "likely: it takes part in the start",
     "network": "likely: it sets up the network",
+    "port": "likely: it serves a port that clients use",
     "script": "possible: its installation restarts the service",
     "runtime": "possible: it belongs to the language of the service",
     "library": "possible: the service loads or needs it",

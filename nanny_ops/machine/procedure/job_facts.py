@@ -240,6 +240,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: What the failing services said, and the packages that may have broken them.
     evidence: list[SavedEvidence] = field(default_factory=list)
     suspects: list[Suspect] = field(default_factory=list)
+    #: As in ``PatchReport``.
+    port_owners: list[Suspect] = field(default_factory=list)
     #: Why the checks after the change prove nothing, such as a migration of the guest; empty if they count.
     out_of_sight: str = ""
     #: The differences with which the job has ended; None if nothing was compared.
@@ -374,6 +376,7 @@ ONLY_REPORTED = frozenset(
         "node",
         "overridden",
         "pending_changes",
+        "port_owners",
         "protection_remark",
         "strays",
         "suspects",

@@ -133,6 +133,7 @@ class Workflow:
             intake=facts.intake,
             evidence=facts.evidence,
             suspects=facts.suspects,
+            port_owners=facts.port_owners,
             applications=facts.applications,
             images=update.results(context),
             outside_data=update.outside_data(context),

@@ -19,7 +19,7 @@ from nanny_ops.protocol.updater import UPDATER
 UNTESTED = "untested"
 ELSEWHERE = "elsewhere"
 #: The values of ``Suspect.why`` that tie a package to the failure itself, and not just to the failing service.
-_STRONG = frozenset({INSTALLATION, BOOT, UPDATER, "named", "unit", "logged", "configuration", "network"})
+_STRONG = frozenset({INSTALLATION, BOOT, UPDATER, "named", "unit", "logged", "configuration", "network", "port"})
 
 
 @dataclass(frozen=True)

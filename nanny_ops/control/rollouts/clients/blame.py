@@ -67,6 +67,8 @@ def _add_losses(run: Run, target: Target, order: StoredOrder, broken: Sequence[C
     watch = replace(report.watch or Watch(), result="broken" if undoes else "degraded", reason=losses[0].text)
     end = StepEnd.BROKE_CLIENTS.value if undoes and target.step == "patch" else report.end
     _amend(run, order.id, service_changes=[*losses, *(report.service_changes or ())][:MAX_STEPS], watch=watch, end=end)
+    if owners := verification.report_of(run, target.orders.patch).port_owners:
+        _amend(run, order.id, suspects=owners)
 
 
 def _clear_desertion(run: Run, order: StoredOrder) -> None:

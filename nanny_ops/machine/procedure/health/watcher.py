@@ -20,7 +20,7 @@ from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.network import outage
+from nanny_ops.machine.procedure.health.network import outage, port_owners
 from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
@@ -270,6 +270,8 @@ class Watcher:
             context.remember(watch_after_rollback=watch, changes_after_rollback=changes, profile_after_rollback=rows)
         if self._baseline is not None and self._stage == "after":
             self._collect_evidence(self._baseline, judgement)
+            if last is not None and judgement.result != "broken":
+                port_owners.record(context, self._baseline, last)
             self._store_baseline(self._baseline, judgement)
         # The pages that were fetched have made an idle application connect to its servers.
         if last is not None and judgement.course.last_at is not None and (later := last.network.connections()):

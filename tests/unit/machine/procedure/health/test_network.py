@@ -10,7 +10,9 @@ import pytest
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import client_check
 from nanny_ops.machine.procedure.health import network_reading
-from nanny_ops.machine.procedure.health.network import losses
+from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network import losses, port_owners
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import client_check as client_trust
 from nanny_ops.machine.trust.policy import Policy
@@ -70,6 +72,20 @@ class Guest:
             case _:
                 return self._usual(argv)
         return ended(0, "\n".join(lines).encode())
+
+
+@pytest.mark.parametrize(
+    ("contact", "owners"), [("listens 1538", ["db"]), ("in 350200C0 0050 01 -", ["web"]), ("in 350200C0 0016 01 -", [])]
+)
+def test_a_server_names_the_updates_behind_the_ports_in_use(tmp_path: Path, contact: str, owners: list[str]) -> None:
+    play = Play(tmp_path, Plan(undo_losses=True))
+    play.target.one = lambda argv: ended(0, argv[-1].replace("=", " ").encode())  # type: ignore[method-assign]
+    ports = {"db": 5432, "web": 80, "ssh": 22}
+    listeners = [f"port tcp/{port} * {name} {name}" for name, port in ports.items()]
+    look = Look(profile_rows=[*listeners, "end a"], rows=rows(f"{UP},{contact}"))
+    context = play.context()
+    port_owners.record(context, Baseline(order_id="p", before=look, packages=dict.fromkeys(ports, "2")), look)
+    assert {one.name: one.why for one in context.journal.facts.port_owners} == dict.fromkeys(owners, "port")
 
 
 @pytest.mark.safeguard

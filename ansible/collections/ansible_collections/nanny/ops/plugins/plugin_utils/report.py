@@ -43,6 +43,7 @@ AGENT_FIELDS = {
     "applied_changes": [],
     "evidence": [],
     "suspects": [],
+    "port_owners": [],
     "cautions": [],
     "applications": None,
     "images": [],
