@@ -1,4 +1,4 @@
-"""The guests and hosts that a patch has left in need of repair, for as long as that lasts."""
+"""The guests and hosts that a patch has left or found in need of repair, for as long as that lasts."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -29,7 +29,8 @@ def needed(tx: Tx, team_ids: Iterable[str]) -> list[NeededRepair]:
     for team_id in team_ids:
         for (scope, target), history in failure_history.of_team(tx, team_id).items():
             key = target_key.parse(target)
-            if history.damage is None or (present := _id_and_name(tx, scope, key)) is None:
+            damage, since = (history.damage, history.broken_at) if history.damage else (history.loss, history.lost_at)
+            if damage is None or (present := _id_and_name(tx, scope, key)) is None:
                 continue
             target_id, name = present
             advice = (
@@ -39,9 +40,9 @@ def needed(tx: Tx, team_ids: Iterable[str]) -> list[NeededRepair]:
                 target_id=target_id,
                 is_host=key.is_host,
                 name=name,
-                order_id=history.damage.order_id,
-                since=history.broken_at,
-                text=f"{history.damage.describe(history.broken_at)} {advice}",
+                order_id=damage.order_id,
+                since=since,
+                text=f"{damage.describe(since)} {advice}",
             )
             found.append(repair)
     return found

@@ -37,7 +37,9 @@ def apply(run: Run, target: Target, order: StoredOrder) -> None:
         boot_failure.note_applied_changes(run.tx, target.orders.patch, order)
     ended = target_end.of(run, target, order)
     target.node = order.spec.node or target.node  # a waiting order follows its guest
-    if not _has_only_prepared(run, target, order, ended):
+    if ended.end is StepEnd.INSTALLATION_REPAIRED and _reboots_after_repair(run, target, order):
+        transition.go_to(run, target, replace(target, outcome=order.outcome), "reboot")
+    elif not _has_only_prepared(run, target, order, ended):
         _follow_table(run, target, order, ended)
 
 
@@ -149,6 +151,20 @@ def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
     if spec.follows and not has_changed:  # such a try keeps no snapshot, so a failed boot would have no way back
         return False
     return run.request.reboot == "always" or (spec.reboot == "always" and has_changed) or bool(report.reboot_required)
+
+
+def _reboots_after_repair(run: Run, target: Target, patch: StoredOrder) -> bool:
+    """Return whether a guest is rebooted for the updates that dpkg has installed beside a refused one.
+
+    The next try may have nothing to install, and then keeps no snapshot to which a failed boot could go back.
+    """
+    request, report = run.request, verification.report_of(run, patch.id)
+    if not request.tries_on_guest or request.reboot == "never" or target.step != "patch" or report.found == "stopped":
+        return False
+    if request.policy.rollback != "auto" or not report.snapshot_name() or report.why_no_rollback():
+        return False
+    is_required = bool(report.reboot_required) or patch.request_as(PatchSpec).reboot == "always"
+    return is_required and not _why_reboot_is_unsafe(report)
 
 
 def _why_reboot_is_unsafe(report: PatchReport) -> str:

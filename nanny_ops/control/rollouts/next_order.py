@@ -86,6 +86,8 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
         is_check = True
     else:
         child, is_check = version_limit.apply(run, target, machine, child)
+        if not is_check:
+            child = drafts.first_patch(run, target, child)
         child = _completed(run, target, machine, child)
     return child, replace(orders, check=child.id) if is_check else orders
 

@@ -42,6 +42,9 @@ def baseline_patch(run: Run, target: Target) -> str:
     """
     patches = [one.patch for one in target.orders.rounds]
     later = patches[patches.index(target.orders.patch) + 1 :] if target.orders.patch in patches else []
+    own = target.search.try_of(target.orders.patch) if target.search else None
+    if own is not None and not own.updates and not later:  # an earlier try has installed all, as before a repair
+        later = [*patches, target.orders.patch]
     return next((key for key in reversed(later) if report_of(run, key).watch is not None), target.orders.patch)
 
 

@@ -72,6 +72,9 @@ class FailureHistory:
     units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
+    #: A loss that has outlasted a rollback, until it is back or accepted. It keeps no update from the target.
+    loss: Damage | None = None
+    lost_at: datetime = EPOCH
     search: Search = field(default_factory=Search)
     #: Suspects that a user has released, until they are installed or break it again.
     released: list[Version] = field(default_factory=list)
@@ -94,7 +97,7 @@ class FailureHistory:
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
-        return bool(self.has_failed or self.damage or self.suspects or self.released)
+        return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released)
 
     @property
     def suspects(self) -> list[Version]:
@@ -278,12 +281,16 @@ def release(tx: Tx, team_id: str, version: Version, undone_on: Place | None = No
         _put(tx, status, replace(own, undone=undone, undone_here_only=here_only))
 
 
-def acquit(tx: Tx, place: Place, order_id: str) -> None:
-    """Forget the failure of a patch whose symptom has outlasted the rollback, so that its updates are not the cause."""
+def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
+    """Keep only the loss of a patch whose symptom has outlasted the rollback, so that its updates are not the cause."""
     status = patch_status_store.find(tx, *place)
     own = of(status)
     if status is not None and own.order_id == order_id and (old := own.before) is not None:
-        _put(tx, status, replace(old, name=own.name, order_id=order_id, placed_at=own.placed_at, before=old))
+        new = replace(old, name=own.name, order_id=order_id, placed_at=own.placed_at, before=old)
+        if own.damage is not None and old.damage is None:
+            loss = replace(own.damage, text=symptom or own.damage.text)
+            new = replace(new, loss=loss.adding(old.loss) if old.loss else loss, lost_at=own.broken_at)
+        _put(tx, status, new)
 
 
 def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
@@ -327,10 +334,11 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
     """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
     status = patch_status_store.find(tx, *place)
     own = of(status)
-    if status is None or own.damage is None:
+    if status is None or (damage := own.damage or own.loss) is None:
         return
-    audit.note(tx, "patch.accept_loss", own.damage.order_id, now, status.team_id, name=own.name, loss=own.damage.text)
-    _put(tx, status, replace(own, damage=None, accepted=sorted(set(own.accused))))
+    audit.note(tx, "patch.accept_loss", damage.order_id, now, status.team_id, name=own.name, loss=damage.text)
+    accepted = sorted(set(own.accused)) if own.damage else own.accepted
+    _put(tx, status, replace(own, damage=None, loss=None, accepted=accepted))
 
 
 def _after(
@@ -380,6 +388,8 @@ def _after_harmless(
         released=[version for version in old.released if version[0] in pending],
         undone=[version for version in old.undone if version[0] in pending],
     )
+    if old.loss is not None and old.loss.is_ended_by(report):
+        new = replace(new, loss=None)
     if old.damage is not None and not old.damage.is_ended_by(report):
         return new  # a broken target clears no suspect
     if old.is_hopeless and not verdict.changed:

@@ -82,8 +82,8 @@ def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:
         and not failure_history.rank(run.tx, patch, failure_history.tried(run.tx, patch)).versions
     ):
         return len(target.orders.rounds) == 1 and last.updates > 0  # no update is at fault, so they get one more try
-    if own.before is not None and own.search == own.before.search:  # the same try would follow
-        return False
+    if own.search.clones is None and own.before is not None and own.search == own.before.search:
+        return False  # the same try would follow
     return own.search.has_next_try or (last.result != "passed" and failure_history.has_unreached(run.tx, patch, own))
 
 
@@ -128,8 +128,9 @@ def _is_worth_its_data(run: Run, target: Target, trial: Trial | None, record: Se
 
 
 def has_way_back(run: Run, target: Target) -> bool:
-    """Return whether a round of this run has had a snapshot, to which the terms allow a rollback."""
-    reports = (verification.report_of(run, one.patch) for one in target.orders.rounds)
+    """Return whether a round of this run or the failed patch has had a snapshot, and the terms allow a rollback."""
+    rounds = (*target.orders.rounds, progress.failed_round(run, target))
+    reports = (verification.report_of(run, one.patch) for one in rounds)
     has_snapshot = any(report.protection and report.protection.kind == "snapshot" for report in reports)
     return has_snapshot and run.request.policy.rollback == "auto"
 

@@ -9,15 +9,16 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import clone_try, failure_history
 from nanny_ops.control.patching.failure.search import evidence
-from nanny_ops.control.patching.failure.search.pool import excepting
+from nanny_ops.control.patching.failure.search.pool import Version, excepting
 from nanny_ops.control.patching.failure.search.state import Clones
 from nanny_ops.control.patching.package import GONE
-from nanny_ops.control.rollouts import verification
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.rollouts import after_failure, verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import wait_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
-from nanny_ops.protocol.agents.feature import CLONE_ONLY
+from nanny_ops.protocol.agents.feature import CLONE_ONLY, UNDO_LOSSES
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -45,6 +46,32 @@ def begin(run: Run, target: Target, patch: StoredOrder) -> bool:
     return True
 
 
+def left_for_clones(run: Run, target: Target, patch: StoredOrder) -> list[Version]:
+    """Return the suspects of an earlier run that the first patch of this one leaves, since clones can try them."""
+    if not run.request.tries_on_guest or run.request.policy.include_held or target.orders.rounds:
+        return []
+    own = after_failure.suspects_of(run).of(target.place)
+    versions = [version for pool in own.search.pools for version in pool.versions]
+    if not versions or not own.search.has_next_try or not target_key.parse(target.target).is_container:
+        return []
+    # A newer version, an image or an application is not among the pending packages that a clone could be given.
+    pending = {(row.name, row.candidate) for row in package_store.pending_of(run.tx, patch.agent_id, patch.target)}
+    agent = agent_store.find(run.tx, patch.agent_id)
+    if not pending.issuperset(versions) or agent is None or not is_allowed(run, agent):
+        return []
+    # If the clones show nothing, the guest must be able to get further tries, or no run would ever try the suspects.
+    has_snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
+    return versions if has_snapshot and run.request.policy.rollback == "auto" and supports(agent, UNDO_LOSSES) else []
+
+
+def resume(run: Run, target: Target, patch: StoredOrder) -> None:
+    """Let the search of an earlier run go on with clones, now that the first patch of this one has passed."""
+    run.suspects = None
+    if versions := left_for_clones(run, target, patch):
+        search = progress.history(run, target).search
+        progress.save_search(run, target, replace(search, clones=Clones(versions=[*versions, *search.freed])))
+
+
 def is_allowed(run: Run, agent: agent_store.Agent | None) -> bool:
     """Return whether a node can make tries on clones, and its owner allows them."""
     return agent is not None and supports(agent, CLONE_ONLY) and policies.allows_rehearsals(run.tx, agent)
@@ -69,7 +96,7 @@ def after_try(run: Run, target: Target, order: StoredOrder) -> Target:
     own, record = progress.history(run, target), progress.record_of(target)
     if not record.tries or not own.search.is_on_clones:
         return target
-    failed = target.orders.rounds[-1]
+    failed = progress.failed_round(run, target)
     search = clone_try.after(run.tx, own.search, order, [key for key in (failed.patch, failed.probe) if key])
     clone = verification.report_of(run, order.id).rehearsal
     result: TryResult = "inconclusive"

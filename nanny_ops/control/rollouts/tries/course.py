@@ -20,6 +20,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.search import STOPS, HeldVersion, Proof, SearchRecord, Try, TryResult
 from nanny_ops.protocol.text.clock import age_seconds
+from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
 
 
@@ -32,7 +33,7 @@ def after_round(run: Run, target: Target) -> Target:
     verdict = rollout_verdict.of(target)
     result = _result(run, target, verdict)
     if result == "loss_stays":
-        failure_history.acquit(run.tx, target.place, patch.id)
+        failure_history.acquit(run.tx, target.place, patch.id, verdict.breakage.what if verdict.breakage else "")
     if not record.tries and not _begins(run, target, patch, result):
         return target
     run.suspects = None
@@ -59,7 +60,7 @@ def close(run: Run, target: Target, stop: str, detail: str) -> Target:
     if not run.request.tries_on_guest and len(rounds) == 1:
         run.ring.searched -= 1  # its failure is in the ring's count again
     if decisive.result == "passed" and (patch := order_store.find(run.tx, orders.patch)):
-        passed = replace(target, state="succeeded", outcome=patch.outcome, reason=patch.reason)
+        passed = replace(target, state="succeeded", outcome=patch.outcome, reason=_reason(target, patch))
         return replace(passed, step="probe", reason="") if orders.reboot or orders.probe else passed
     target = replace(target, state="failed", step="probe" if orders.rollback_check else "patch")
     failure = _ending(run, target)
@@ -77,6 +78,14 @@ def after_end(run: Run, target: Target) -> None:
         run.tested = None
 
 
+def _reason(target: Target, patch: StoredOrder) -> str:
+    """Return the reason of a target that has succeeded; that of its last patch counts only the updates of that one."""
+    record = progress.record_of(target)
+    if all(one.order_id == patch.id for one in record.kept):
+        return patch.reason
+    return f"{counted(record.installed, 'update')} in {counted(len(record.kept), 'patch', 'patches')}."
+
+
 def _begins(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> bool:
     """Return whether tries follow the ordinary patch of a target."""
     if not run.request.tries_on_guest:
@@ -84,6 +93,7 @@ def _begins(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
         run.ring.searched += has_clones
         return has_clones
     if result == "passed":  # an earlier run may have left a search
+        clones.resume(run, target, patch)
         return progress.history(run, target).search.has_next_try
     if result == "failed":
         clones.begin(run, target, patch)
@@ -104,8 +114,9 @@ def _may_go_on(run: Run, target: Target, record: SearchRecord) -> bool:
 def _result(run: Run, target: Target, verdict: TargetVerdict) -> TryResult:
     if verdict.level in PASSED:
         return "passed"
-    if target.state != "failed":
-        return "inconclusive"
+    if target.state != "failed":  # the reboot after a repair has passed, or could not begin
+        is_repaired = verification.report_of(run, target.orders.patch).end == StepEnd.INSTALLATION_REPAIRED
+        return "repaired" if is_repaired and target.step != "patch" and verdict.level not in DOWN else "inconclusive"
     end = _ending(run, target).end
     if end is StepEnd.LOSS_STAYS:
         return "loss_stays"

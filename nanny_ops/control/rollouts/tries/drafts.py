@@ -22,6 +22,15 @@ from nanny_ops.protocol.patch_order import ANY_AGE, ANY_COUNT, VersionLimit
 from nanny_ops.protocol.rollout import RebootRule
 
 
+def first_patch(run: Run, target: Target, child: StoredOrder) -> StoredOrder:
+    """Return the first patch of a run without the suspects that clones are to try."""
+    names = sorted({name for name, _ in clones.left_for_clones(run, target, child)})
+    if not names:
+        return child
+    spec = child.request_as(PatchSpec)
+    return child if spec.only else child.with_request(replace(spec, exclude=[*spec.exclude, *names]))
+
+
 def next_try(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> tuple[StoredOrder, bool]:
     """Turn the draft of a patch into the next try; also return whether it is a check instead. Raises Conflict."""
     own = progress.history(run, target)
@@ -59,7 +68,7 @@ def _on_guest(run: Run, target: Target, spec: PatchSpec) -> PatchSpec:
         spec = replace(spec, protect="require-snapshot", backup_storage="")
     if kept and spec.snapshot_limits:  # its job must not remove the way back to the evening
         spec = replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
-    last = order_store.find(run.tx, target.orders.rounds[-1].patch)
+    last = order_store.find(run.tx, progress.failed_round(run, target).patch)
     if last is not None and last.request_as(PatchSpec).repair:  # a rollback undoes the repair of an interrupted patch
         spec = replace(spec, repair=True)
     return _without_settled_sets(run, target, spec)

@@ -13,6 +13,7 @@ from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.search import SearchRecord
@@ -54,6 +55,16 @@ def is_on_clone(run: Run, target: Target) -> bool:
 def history(run: Run, target: Target) -> FailureHistory:
     """Return the failure history of a target as it is stored now."""
     return failure_history.of(patch_status_store.find(run.tx, *target.place))
+
+
+def failed_round(run: Run, target: Target) -> TargetOrders:
+    """Return the orders of the last failure that is searched; of one in an earlier run, only its patch."""
+    record = record_of(target)
+    for orders in reversed(target.orders.rounds):
+        if (done := record.try_of(orders.patch)) is None or done.result != "passed":
+            return orders
+    harmful = history(run, target).harmful_patches
+    return TargetOrders(patch=harmful[-1] if harmful else "")
 
 
 def save_search(run: Run, target: Target, search: Search) -> None:

@@ -14,6 +14,7 @@ from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Limits
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
@@ -52,7 +53,7 @@ def terms_of(tx: Tx, patch: StoredOrder) -> RolloutTerms | None:
 def was_rebooted(patch: StoredOrder, report: PatchReport) -> bool:
     """Return whether a patch has passed by itself, and a reboot was to follow it."""
     rule = patch.request_as(PatchSpec).reboot
-    has_passed = patch.outcome in {*GOOD, Outcome.PARTIAL}
+    has_passed = patch.outcome in {*GOOD, Outcome.PARTIAL} or report.end == StepEnd.INSTALLATION_REPAIRED
     return has_passed and (rule == "always" or (rule == "if-required" and bool(report.reboot_required)))
 
 

@@ -1,0 +1,145 @@
+"""Nights of a careful schedule in which the failure is not simply a package that breaks a service."""
+
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+
+import pytest
+
+from nanny_ops.control.activity import repairs
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol.dependency import ClientResult, Connection
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.patch import ResultMetadata
+from nanny_ops.protocol.patch_report import Intake, PatchReport, Suspect, Watch
+from tests.fakes.packaged_fleet import FAILED, SERVICE, PackagedFleet
+from tests.fakes.simulated_fleet import TEAM, Job
+from tests.unit.control.schedules.site import DAY
+from tests.unit.control.schedules.test_tries import ALL, held, night
+
+
+class Fleet(PackagedFleet):
+    """The guest shop is watched by its patches, and goes back by an ordered rollback."""
+
+    def __init__(self, database: Database, now: datetime, *others: str) -> None:
+        super().__init__(database, now, {"shop": ALL} | {name: [] for name in others})
+        self.publish(*ALL)
+        self.shop = self.guests["shop"]
+
+    def finish(self, tx: Tx, job: Job) -> None:
+        if job.kind == "apply" and job.machine.name == "shop":
+            self.snapshot = dict(self.shop.has)
+        elif job.kind == "rollback":
+            self.shop.has, self.shop.is_healthy = self.snapshot, True
+        super().finish(tx, job)
+
+    def amended(self, _job: Job, report: PatchReport) -> PatchReport:
+        return report
+
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        report = found.report or PatchReport()
+        if report.protection and not report.watch:
+            report = replace(report, watch=Watch(result="healthy"))
+        return replace(found, report=self.amended(job, report))
+
+
+def test_after_a_pending_change_that_prevents_the_start_all_is_installed(database: Database, now: datetime) -> None:
+    class DoesNotStart(Fleet):
+        def finish(self, tx: Tx, job: Job) -> None:
+            end = ("target_stopped", "did_not_start") if job.machine.pending_changes else ("ok", "")
+            job.machine.reboot_outcome, job.machine.reboot_end = end
+            super().finish(tx, job)
+
+    fleet = DoesNotStart(database, now)
+    fleet.report("shop", kind="qemu")
+    fleet.machines["shop"].pending_changes = ["cores: 64"]
+    target = night(fleet, reboot="always")
+    assert (target.state, fleet.pending(), fleet.suspects(), fleet.begun("rollback")) == ("succeeded", {}, {}, ["shop"])
+    assert "They were: cores: 64" in fleet.morning_report()
+
+
+def test_the_owner_of_a_port_is_left_out_first_after_a_client_broke(database: Database, now: datetime) -> None:
+    class BreaksClient(Fleet):
+        def amended(self, job: Job, report: PatchReport) -> PatchReport:
+            is_new = self.shop.has["shop"] == 2
+            if job.machine.name == "shop":
+                return replace(report, port_owners=[Suspect(name="shop", version="2", why="port")] if is_new else [])
+            if job.order.request_as(PatchSpec).client:
+                result = ClientResult(result="broken" if is_new else "healthy", reason="Its page gives 500.")
+                return replace(report, as_client=result)
+            return replace(report, connections=[Connection(address="192.0.2.9", port=5432)])
+
+    fleet = BreaksClient(database, now, "wiki")
+    fleet.report("shop", body={"addresses": ["192.0.2.9"], "net0": "bridge=vmbr0"})
+    fleet.shop.intake = [Intake(kind="database", name="tcp/5432")]
+    search = night(fleet).verdict.search
+    assert (search.stop, search.rollbacks, fleet.pending()) == ("done", 1, {"shop": ["shop"]})
+    assert "client wiki fails" in fleet.morning_report()
+
+
+@pytest.mark.parametrize("has_clones", [True, False])
+def test_a_resumed_search_tries_clones_first(database: Database, now: datetime, has_clones: bool) -> None:
+    fleet = Fleet(database, now)
+    fleet.shop.broken_by, fleet.shop.names_suspects, fleet.shop.has_clones = {("shop", 2)}, False, has_clones
+    target = night(fleet, max_rollbacks=3)
+    assert (target.verdict.search.stop, target.reason) == ("rollbacks", "5 updates in 2 patches.")
+    assert "recheck" in target.orders
+    fleet.shop.rollbacks.clear()
+    fleet.allow_rehearsals()
+    fleet.run(7 * DAY)
+    assert (fleet.pending(), bool(fleet.shop.rollbacks)) == ({"shop": ["shop"]}, not has_clones)
+    assert "It works. It got 2 updates." in fleet.morning_report()
+
+
+@pytest.mark.parametrize("left", [["shop"], ["b", "shop"]], ids=["boots", "fails at boot"])
+def test_a_repaired_installation_gets_its_reboot(database: Database, now: datetime, left: list[str]) -> None:
+    class NeedsReboot(Fleet):
+        booted = 1
+
+        def finish(self, tx: Tx, job: Job) -> None:
+            super().finish(tx, job)
+            if job.kind in {"reboot", "rollback"}:
+                self.booted = self.shop.has["a"]
+                self.shop.is_healthy = "b" not in left or self.shop.has["b"] == 1
+
+        def amended(self, _job: Job, report: PatchReport) -> PatchReport:
+            return replace(report, reboot_required=self.booted != self.shop.has["a"])
+
+    fleet = NeedsReboot(database, now)
+    fleet.shop.stops_at = {("shop", 2): False}
+    target = night(fleet)
+    assert (target.state, fleet.booted, fleet.shop.is_healthy) == ("succeeded", 2, True)
+    assert (fleet.pending(), sorted(held(target))) == ({"shop": left}, left)
+    assert "needs a reboot" not in fleet.morning_report()
+    assert ("recheck" in target.orders, fleet.last_report().targets[0].reason) == (True, "")
+
+
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: datetime, is_accepted: bool) -> None:
+    class LosesByItself(Fleet):
+        is_back = False
+
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            if found.outcome != "rolled_back":
+                return replace(found, report=replace(found.report, boot_services=[SERVICE] if self.is_back else []))
+            self.shop.broken_by = set()
+            report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[], service_changes=[FAILED])
+            return replace(found, outcome="rollback_failed", report=report)
+
+    fleet, listed = LosesByItself(database, now), partial(repairs.needed, team_ids=[TEAM])
+    fleet.shop.broken_by = {("shop", 2)}
+    night(fleet)
+    fleet.publish("a")
+    fleet.run(7 * DAY)
+    (repair,) = database.read_now(listed)
+    assert (FAILED.text in repair.text, fleet.pending()) == (True, {})
+    if is_accepted:
+        database.write_now(lambda tx: failure_history.accept_loss(tx, ("c", "lxc:100"), fleet.now))
+    else:
+        fleet.is_back = True
+        fleet.order("shop")
+    assert database.read_now(listed) == []
