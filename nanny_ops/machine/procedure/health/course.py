@@ -36,6 +36,8 @@ class Course:
     remedied: set[str] = field(default_factory=set)
     #: The services that the watch has started once more.
     started: set[str] = field(default_factory=set)
+    #: The units whose last finished run has failed; systemd forgets that while the next one is in progress.
+    failed: set[str] = field(default_factory=set)
     #: The IDs of the images that the patch has replaced.
     replaced_images: tuple[str, ...] = ()
     #: The containers that an earlier watch has seen ended while their engine still ran.
@@ -73,6 +75,10 @@ class Course:
             old = earlier.get(name)
             if old is not None:
                 self._compare(old, unit, at)
+            if unit.active == "failed":
+                self.failed.add(name)
+            elif not unit.is_at_work:
+                self.failed.discard(name)
             if not (unit.is_up and self.is_new(unit, look)):
                 self.up_since.pop(name, None)
             elif name not in self.up_since or old is None or old.pid != unit.pid:

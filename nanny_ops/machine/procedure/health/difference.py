@@ -268,7 +268,7 @@ class _Listeners:
             return finding
         if item.name in _RETIRED:
             return note(item, "gone", "is closed, since Dovecot 2.4 no longer has it")
-        if drawn_ports.may_be_drawn(item, self.services.before, self.services.now):
+        if drawn_ports.may_be_drawn(item, self.services.before, self.services.now) and not self._is_proxied(item):
             return self._of_drawn_port(item, finding)
         return finding
 
@@ -317,6 +317,8 @@ class _Listeners:
 
     def _of_moved_local_listener(self, change: Change) -> Finding:
         """Return the finding about a local listener with a new name, such as PHP's socket with the version in it."""
+        if self._is_proxied(change.item):  # the front page may work, since the proxy passes only some paths
+            return loss(change.item, "gone", "is closed, but a proxy still passes requests to it", "lost", WRONG)
         if self.do_pages_work:  # so its clients have followed it
             return note(change.item, "replaced", change.predicate)
         return Finding(change, "weak", WRONG)
@@ -344,6 +346,12 @@ class _Listeners:
         if name.startswith("supervisor"):  # the listeners of its programs are listed as its own
             units += [unit for unit in now.units.values() if unit.name.startswith(SUPERVISED)]
         return any(unit is None or not unit.pid or self.services.course.is_new(unit, now) for unit in units)
+
+    def _is_proxied(self, port: Item) -> bool:
+        """Return whether a proxy still passes to a closed port, and to none that its owner has opened instead."""
+        proxied = self.services.now.proxied_ports
+        opened = {other.name for other in self.services.new if profile.same_owner(port, other)}
+        return port.name in proxied and proxied.isdisjoint(opened)
 
     def _has_moved(self, item: Item) -> bool:
         """Return whether the owner of a listener has opened another that it did not have before the patch."""

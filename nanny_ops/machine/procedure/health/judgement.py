@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change
 from nanny_ops.machine.procedure.health import difference
-from nanny_ops.machine.procedure.health.activity import requests
+from nanny_ops.machine.procedure.health.activity import requests, timers
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
@@ -330,6 +330,7 @@ class Judgement:
         ends = [self.began + JOBS if self.jobs else at]
         if self.undoes_losses:
             ends.append(at + requests.seconds_until_shown(self.course.before, self.course.first, self.course.last))
+            ends.append(at + timers.seconds_until_run(self.course.before, self.course.first, self.course.last, steady))
         for name, since in self.course.up_since.items():
             if self._must_stay_up(name):
                 # One that crashes every 40 seconds has shown nothing by 45 seconds of life.

@@ -5,6 +5,7 @@
 #   listener  PORT INNER ADDRESS PID PROGRAM UNIT   INNER is the port in a container, whose PORT is 0 unless published
 #   says      PID INNER http|other                  the protocol of a port, by the configuration of its proxy
 #   upstream  PORT                                  a proxy passes HTTP to it
+#   backend   PORT                                  a proxy passes another or an unknown protocol to it
 #   site      NAME PID PORTS [alias]                PORTS are empty if unknown
 #   web       remote|streams                        a proxy passes requests to other machines, or carries other protocols
 #   own       UNIT                                  it runs, and was not installed as a part of the distribution

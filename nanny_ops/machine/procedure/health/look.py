@@ -179,6 +179,22 @@ class Look:
         return listeners.parse_sites(self.rows)
 
     @property
+    def proxied_ports(self) -> set[str]:
+        """Return the local ports to which the configuration of a running proxy passes, such as ``tcp/3000``."""
+        return {f"tcp/{port}" for kind in ("upstream", "backend") for (port,) in self._rows(kind, 1)}
+
+    @cached_property
+    def next_runs(self) -> dict[str, float]:
+        """Return when a timer next starts each job."""
+        latest_first = sorted(self._rows("next_run", 2), reverse=True)  # a job may have several timers
+        return {name: unit.seconds_of(time) for name, time in latest_first}
+
+    @property
+    def port_rivals(self) -> set[str]:
+        """Return the enabled services that have failed, and have logged that their address is in use."""
+        return {name for (name,) in self._rows("port_in_use", 1)}
+
+    @property
     def own_units(self) -> set[str]:
         """Return the running services that are no part of the distribution."""
         return {name for (name,) in self._rows("own", 1)}

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
+from nanny_ops.machine.procedure.health.activity import timers
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss, note, starting
 from nanny_ops.machine.procedure.health.look import Look, NativeModule
@@ -104,6 +105,9 @@ class Services:
                 yield loss(item, "gone", "is no longer mounted", "lost", RETRYING, startable=True)
             elif unit.is_up and (finding := self._next_start(item, old, unit)):
                 yield finding
+        for name in timers.frequent_jobs(self.before):
+            if name in self.course.failed and (job := self.now.units.get(name)):
+                yield self._failed_job(Item("service", name, "failed", unit=name), job)
         yield from self._failed_checks()
 
     def _failed_checks(self) -> Iterator[Finding]:
@@ -152,16 +156,35 @@ class Services:
     def arrival(self, item: Item) -> Finding | None:
         """Return the finding about a service that did not run before the patch and has failed since."""
         old, unit = self.before.units.get(item.name), self.now.units.get(item.name)
+        patience = RETRYING if unit is not None and unit.is_on_its_way else ONCE_MORE
+        if self._is_new_rival(item.name):
+            predicate = "is newly enabled and has failed for a port in use, which it may take at the next boot"
+            return loss(item, "failed", predicate, "lost", patience)
         if item.state != "failed" or (old is not None and (old.is_up or self.booted)):
             return None  # a boot starts what its admin had stopped, and what has failed at each boot
-        if old is not None and unit is not None and self._is_frequent_job(old):
-            # Its first failure may only have met the update, so a later run has to fail too.
-            has_failed_again = unit.started > (self.course.first or self.now).time
-            return loss(item, "failed", "has failed", "lost" if has_failed_again else "weak", RETRYING)
-        is_retrying = unit is not None and unit.is_on_its_way
-        return loss(item, "failed", "has failed", "weak", RETRYING if is_retrying else ONCE_MORE)
+        if old is not None and unit is not None and self._has_just_run_well(old):
+            return self._failed_job(item, unit)
+        return loss(item, "failed", "has failed", "weak", patience)
 
-    def _is_frequent_job(self, old: Unit) -> bool:
+    def _is_new_rival(self, name: str) -> bool:
+        """Return whether the update has enabled a service that will compete with another for its port at a boot."""
+        old = self.before.find(name)
+        if name not in self.now.port_rivals or self.booted or (old is not None and old.at_boot):
+            return False
+        # It may be the successor of a server that the next boot no longer starts.
+        for port in self.before.served.items:
+            owner, present = self.before.find(port.unit), self.now.find(port.unit)
+            was_enabled = port.kind == "port" and owner is not None and owner.at_boot
+            if was_enabled and (present is None or not present.at_boot or present.load != "loaded"):
+                return False
+        return True
+
+    def _failed_job(self, item: Item, unit: Unit) -> Finding:
+        # Its first failure may only have met the update, so a later run has to fail too.
+        has_failed_again = unit.started > (self.course.first or self.now).time
+        return loss(item, "failed", "has failed", "lost" if has_failed_again else "weak", RETRYING)
+
+    def _has_just_run_well(self, old: Unit) -> bool:
         """Return whether a unit that has run since the patch had also run well just before it."""
         return old.result == "success" and bool(old.ended) and self.before.time - old.ended < RETRYING
 

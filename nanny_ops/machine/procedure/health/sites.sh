@@ -34,7 +34,7 @@ function site(name, ports, is_alias) {
 function passes(place, is_http) {
     gsub(/["\047]/, "", place); sub(/^[a-z0-9]+:\/\//, "", place); sub(/[\/$].*/, "", place)
     if (place !~ /^(unix|localhost|127\.|0\.0\.0\.0|\[::1\]|:[0-9]|!$)/) row("web\tremote")
-    else if (is_http && is_here && port_of(place) != "") row("upstream\t" port_of(place))
+    else if (is_here && port_of(place) != "") row((is_http ? "upstream" : "backend") "\t" port_of(place))
 }
 BEGIN { main = ENVIRON["MAIN"]; root = "/proc/" pid "/root"; folder = main; sub(/\/[^\/]*$/, "", folder) }
 '

@@ -13,7 +13,7 @@ if [ -d /run/systemd/system ]; then
     wanted=$wanted,ExecMainExitTimestamp,ExecMainStatus,TimeoutStartUSec,Restart,CPUUsageNSec,Job,WantedBy,RequiredBy,TriggeredBy
     shown=$(timeout 30 systemctl show $every -p $wanted -- '*.service' '*.timer' '*.socket' '*.path' '*.mount' "$@") || exit
     # The journal tells a crash from a program that ends in order to be started again.
-    printf '%s\n\n' "$shown" | awk -v wanted=$wanted '
+    printf '%s\n\n' "$shown" | awk -v wanted=$wanted -v every=$every '
         $0 != "" { key = $0; sub(/=.*/, "", key); has[key] = substr($0, length(key) + 2, 200); next }
         has["Id"] ~ /^[A-Za-z0-9:_.@\\-]+$/ && has["Id"] !~ /^(pve-container|lxc)@/ && !seen[has["Id"]]++ &&
             (has["Id"] ~ /\.service$/ || has["UnitFileState"] ~ /^(enabled|disabled|generated|masked)/) {
@@ -22,6 +22,11 @@ if [ -d /run/systemd/system ]; then
                 ask = "timeout 5 journalctl -q -o cat --since -20min MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c"
                 ask = ask " \047UNIT=" has["Id"] "\047 | wc -l"
                 ask | getline failures; close(ask)
+            }
+            if (every == "" && has["Result"] ~ /^(exit-code|start-limit-hit)$/ && has["UnitFileState"] ~ /^(enabled|generated)$/ && ++asked <= 10) {
+                ask = "timeout 2 journalctl -q -o cat -n 40 -u \047" has["Id"] "\047 | grep -c -i -E \047address (already )?in use|EADDRINUSE\047"
+                if ((ask | getline lines) > 0 && lines > 0) print "port_in_use\t" has["Id"]
+                close(ask)
             }
             if (has["CPUUsageNSec"] !~ /^[0-9]+$/ && has["SubState"] == "running") {
                 ask = "cut -d \")\" -f 2- /proc/" (has["ExecMainPID"] + 0) "/stat"
@@ -34,6 +39,7 @@ if [ -d /run/systemd/system ]; then
             print row "\t" failures
         }
         { split("", has) }' || exit
+    timeout 5 systemctl list-timers --full --no-legend 2>/dev/null | awk '$4 == "UTC" && NR <= 40 { print "next_run\t" $NF "\t" $2 " " $3 }'
     # Without nesting, journald of Debian 13 cannot start, and journalctl prints nothing or old lines, and ends with 0.
     case $(systemctl is-active systemd-journald.service) in failed | inactive) printf 'no_journal\n' ;;
         *) if last=$(timeout 5 journalctl -q -n 1) && [ -z "$last" ]; then printf 'no_journal\n'; fi ;;

@@ -30,7 +30,7 @@ def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Findin
             patience = SILENT if decisive_line.blames_another(refusal.line) else max(RETRYING, habit.longest_gap)
             predicate = f"logs refusals or errors in place of the work that it logged every {habit.period} s"
             yield replace(loss(item, "refusing", predicate, "lost", patience), line=refusal.line)
-        elif habit.form == "line" and habit.tone == "good" and name in restarted and now.has_journal:
+        elif name in restarted and now.has_journal and _is_regular_success(habit, name, before):
             predicate = f"logged a success every {habit.period} s before the patch, and no longer does"
             ceased.append(loss(item, "deserted", predicate, "weak", RETRYING))
     yield from ceased
@@ -54,6 +54,13 @@ def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
         unit = before.find(name)
         if unit is not None and habit.last >= unit.started:
             yield name, habit
+
+
+def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
+    """Return whether a habit tells of a success, and is no line of a start, which rollbacks in a row repeat too."""
+    unit = before.find(name)
+    is_after_start = unit is not None and habit.last - unit.started >= habit.period
+    return habit.form == "line" and habit.tone == "good" and is_after_start
 
 
 def _last_seen(habit: Repeat, now: Look) -> int:

@@ -11,6 +11,7 @@ from typing import Literal
 from nanny_ops.machine.procedure.health.asking.client import Step
 
 STARTS_TLS = "starts TLS"
+REDIS_SERVERS = r"(redis|valkey|keydb)-server"
 
 
 @dataclass(frozen=True)
@@ -210,7 +211,7 @@ PROTOCOLS = (
     ),
     Protocol(
         "Redis",
-        r"(redis|valkey|keydb)-server",
+        REDIS_SERVERS,
         tuple(range(6379, 6390)),
         (
             Step("answers PING", "PING\r\n", r"\A(\+PONG|-NOAUTH|-DENIED).*\n", r"\n"),
@@ -219,9 +220,16 @@ PROTOCOLS = (
             Step("accepts writes", "SET nanny-ops-health-check 1\r\n", r"\A\+QUEUED.*\n", r"\n", offer=r"\+OK\r\n\Z"),
         ),
         "DISCARD\r\n",
+        on_any_port=True,
         limits_sources=True,
     ),
-    Protocol("memcached", r"memcached", (11211,), (Step("answers", "version\r\n", r"\AVERSION .*\n", r"\n"),)),
+    Protocol(
+        "memcached",
+        r"memcached",
+        (11211,),
+        (Step("answers", "version\r\n", r"\AVERSION .*\n", r"\n"),),
+        on_any_port=True,
+    ),
     Protocol(
         "MQTT",
         r"mosquitto|beam\.smp",

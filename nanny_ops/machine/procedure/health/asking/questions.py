@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.health.asking.protocols import (
     DNS,
     KNOCK,
     PROTOCOLS,
+    REDIS_SERVERS,
     TLS,
     Protocol,
     resolver_steps,
@@ -20,6 +21,8 @@ from nanny_ops.machine.procedure.health.web import pages
 
 #: Maximum number of questions in a look, and of zones that a DNS server is asked for.
 MAX_QUESTIONS, MAX_ZONES = 32, 5
+#: The bus of a Redis cluster is so far above the port for clients.
+_BUS_OFFSET = 10_000
 _GUARDS = re.compile(r"(fail2ban|sshguard|crowdsec)(\.service)?")
 #: Beside the proxies of pages, these pass a connection on, perhaps to another machine.
 _RELAYS = re.compile(r"|systemd.*|nginx|socat|stunnel.*|sshd?|rinetd|sslh.*|xinetd|inetd|pgbouncer")
@@ -103,7 +106,7 @@ def protocol_of(port: Item, look: Look) -> Protocol | None:
 
 def _known(look: Look) -> Iterator[Question]:
     for port in look.served.items:
-        if port.kind != "port":
+        if port.kind != "port" or _is_cluster_bus(port, look):
             continue
         program, unit = port.program, port.unit
         if program == "systemd":
@@ -111,6 +114,14 @@ def _known(look: Look) -> Iterator[Question]:
         for protocol in PROTOCOLS:
             if re.fullmatch(rf"({protocol.programs})(\.service)?", program) and _has_port(protocol, port, unit):
                 yield Question(protocol, port, unit, pages.local_address(port))
+
+
+def _is_cluster_bus(port: Item, look: Look) -> bool:
+    """Return whether a port is the one on which Redis speaks only to the other members of its cluster."""
+    if not re.fullmatch(REDIS_SERVERS, port.program):
+        return False
+    for_clients = look.served.find("port", f"tcp/{int(port.name[4:]) - _BUS_OFFSET}")
+    return for_clients is not None and for_clients.unit == port.unit
 
 
 def _has_port(protocol: Protocol, port: Item, unit: str) -> bool:

@@ -2,18 +2,20 @@
 
 from collections.abc import Callable
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import AT_WORK, LIMIT, Judgement
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.probe import Probe
-from tests.unit.machine.procedure.health.test_judgement import CASES, look
+from tests.unit.machine.procedure.health.test_judgement import CASES, PATCH, look
 from tests.unit.machine.procedure.health.test_serving import OLD
 from tests.unit.machine.procedure.stage import Play
 
@@ -131,3 +133,82 @@ def test_a_loss_that_outlasts_the_rollback_clears_the_updates(
     play.target.before = serve
     assert play.workflow().run().end is end
     assert play.node.disk["app"] == "1"
+
+
+def serving(seen: Look, *items: str) -> Look:
+    return replace(seen, profile_rows=[*items, *seen.profile_rows])
+
+
+@pytest.mark.parametrize(
+    ("proxy", "result"),
+    [
+        (["upstream\t12000"], "broken"),
+        (["backend\t12000"], "broken"),
+        (["upstream\t9000"], "healthy"),
+        (["upstream\t12000", "upstream\t9000"], "healthy"),
+        ([], "healthy"),
+    ],
+)
+def test_a_local_port_may_move_unless_its_proxy_stays_behind(proxy: list[str], result: str) -> None:
+    port = "port tcp/{} 127.0.0.1 api app.service"
+    before = serving(look(**OLD), port.format(12000))
+    assert watch(lambda at: serving(look(at, rows=proxy), port.format(9000)), before).result == result
+
+
+def with_timer(at: float, period: int, failing: range = range(0), takes: int = 1) -> Look:
+    """Return a look at a job that began 10 seconds before the patch; the runs that begin in ``failing`` fail."""
+
+    def stamp(seconds: float) -> str:
+        return datetime.fromtimestamp(PATCH + seconds, UTC).strftime("%Y-%m-%d %H:%M:%S")
+
+    began = int((at + 10) // period * period - 10)
+    if at < began + takes:
+        return look(at, rows=[other_unit("job.service", "oneshot", state="activating start", since=began)], **OLD)
+    job = other_unit(
+        "job.service", "oneshot", state="failed failed" if began in failing else "inactive dead", since=began
+    )
+    job = job.replace("UTC\t", f"UTC\tFri {stamp(began + takes)} UTC")
+    seen = look(at, rows=[job, f"next_run\tjob.service\t{stamp(began + period)}"], **OLD)
+    return serving(seen, "service job.service failed - -") if began in failing else seen
+
+
+@pytest.mark.parametrize(
+    ("period", "failing", "takes", "result", "longest"),
+    [
+        (60, range(9000), 1, "broken", 200),
+        (15, range(15, 9000), 1, "broken", 200),
+        (20, range(9000), 9, "broken", 250),
+        (60, range(60), 1, "healthy", 150),
+        (60, range(0), 1, "healthy", 60),
+        (86_400, range(0), 1, "healthy", 0),
+    ],
+)
+def test_only_a_frequent_job_is_waited_for(period: int, failing: range, takes: int, result: str, longest: int) -> None:
+    watched = watch(lambda at: with_timer(at, period, failing, takes), with_timer(0, period))
+    assert watched.result == result
+    assert watched.seconds <= longest
+
+
+@pytest.mark.parametrize(
+    ("is_in_use", "was_enabled", "result"),
+    [(True, False, "broken"), (False, False, "degraded"), (True, True, "degraded")],
+)
+def test_a_failed_arrival_goes_back_only_as_a_new_rival_for_a_port(
+    is_in_use: bool, was_enabled: bool, result: str
+) -> None:
+    rows = [other_unit("stub.service", state="failed failed"), *(["port_in_use\tstub.service"] if is_in_use else [])]
+    before = look(rows=[other_unit("stub.service", state="inactive dead")] if was_enabled else [], **OLD)
+    watched = watch(lambda at: serving(look(at, rows=rows, **OLD), "service stub.service failed - -"), before)
+    assert watched.result == result
+
+
+def test_a_cache_is_asked_on_any_port_but_the_bus_of_its_cluster() -> None:
+    ports = ["7000 0.0.0.0 redis-server", "17000 0.0.0.0 redis-server", "11300 0.0.0.0 memcached"]
+    seen = serving(look(), *(f"port tcp/{port} cache.service" for port in ports))
+    assert {one.name for one in questions.choose(seen)} == {"Redis on port 7000", "memcached on port 11300"}
+
+
+@pytest.mark.parametrize(("started", "result"), [(-21, "healthy"), (-900, "degraded")])
+def test_a_success_that_is_logged_only_at_each_start_is_not_missed(started: int, result: str) -> None:
+    line = f"repeats\tapp.service\tline\tgood\t7\t3\t{PATCH - 140}\t{PATCH - 20}\t60\t"
+    assert watch(look, look(pid=1, since=started, rows=[line])).result == result

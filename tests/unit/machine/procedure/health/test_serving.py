@@ -199,7 +199,8 @@ def test_a_port_is_asked_only_if_its_program_and_its_number_are_known() -> None:
         "tcp/25 0.0.0.0 master postfix.service",
         "tcp/10025 127.0.0.1 master postfix.service",
         "tcp/6379 127.0.0.1 python3 app.service",
-        "tcp/16379 0.0.0.0 redis-server redis.service",
+        "tcp/6380 0.0.0.0 redis-server redis.service",
+        "tcp/16380 0.0.0.0 redis-server redis.service",
         "tcp/2222 0.0.0.0 sshd ssh.service",
         "tcp/8022 0.0.0.0 sshd -",
         "tcp/8023 127.0.0.1 sshd ssh.service",
@@ -212,7 +213,7 @@ def test_a_port_is_asked_only_if_its_program_and_its_number_are_known() -> None:
         *(f"port {port}" for port in ports),
         more=("activated\ttcp/143\tdovecot.service", "activated\ttcp/22\tssh.service"),
     )
-    assert found == ["SMTP on port 25", "SSH on port 2222", "SSH on port 22", "IMAP on port 143"]
+    assert found == ["SMTP on port 25", "Redis on port 6380", "SSH on port 2222", "SSH on port 22", "IMAP on port 143"]
 
 
 def test_what_a_guard_would_count_is_asked_only_from_an_address_that_it_trusts() -> None:
