@@ -189,6 +189,16 @@ class Look:
         latest_first = sorted(self._rows("next_run", 2), reverse=True)  # a job may have several timers
         return {name: unit.seconds_of(time) for name, time in latest_first}
 
+    @cached_property
+    def frequent_jobs(self) -> list[str]:
+        """Return the jobs whose last run went well, and is soon followed by the next."""
+        names = []
+        for name, due in self.next_runs.items():
+            job = self.units.get(name)
+            if job is not None and job.active == "inactive" and job.ended and due - job.ended <= repeats.SLOWEST:
+                names.append(name)
+        return names
+
     @property
     def port_rivals(self) -> set[str]:
         """Return the enabled services that have failed, and have logged that their address is in use."""
@@ -397,6 +407,7 @@ def queries(
     ``before`` are tested also if they run no longer.
     """
     names, room = [], MAX_NAMES
+    jobs = before.frequent_jobs if before else []  # systemd lists an idle unit only by its name
     for name, found in before.units.items() if before and before.has_systemd else ():
         is_asked = found.is_up and found.file_state != "static"
         is_asked = is_asked and not name.startswith((SUPERVISED, CONTAINER, "systemd-"))
@@ -410,7 +421,7 @@ def queries(
     query = partial(shell.query, has_systemd=has_systemd)
     return [
         probe_checks.profile_query(),
-        query("units", *(names if before else ["--all"]), seconds=60, max_output=160_000),
+        query("units", *([*names, *jobs] if before else ["--all"]), seconds=60, max_output=160_000),
         next_start_query(*(["--no-tests"] if read_only else stopped), has_systemd=has_systemd),
         query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
         query("signs", *since, seconds=100, max_output=36_000),

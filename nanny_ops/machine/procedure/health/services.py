@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Change, Item
-from nanny_ops.machine.procedure.health.activity import timers
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, Finding, Weight, loss, note, starting
 from nanny_ops.machine.procedure.health.look import Look, NativeModule
@@ -105,7 +104,7 @@ class Services:
                 yield loss(item, "gone", "is no longer mounted", "lost", RETRYING, startable=True)
             elif unit.is_up and (finding := self._next_start(item, old, unit)):
                 yield finding
-        for name in timers.frequent_jobs(self.before):
+        for name in self.before.frequent_jobs:
             if name in self.course.failed and (job := self.now.units.get(name)):
                 yield self._failed_job(Item("service", name, "failed", unit=name), job)
         yield from self._failed_checks()

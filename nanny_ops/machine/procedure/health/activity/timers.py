@@ -9,16 +9,6 @@ LONGEST_WAIT = SLOWEST + 60
 _RUN = 5
 
 
-def frequent_jobs(before: Look) -> list[str]:
-    """Return the jobs whose last run before the patch went well, and was soon to be followed by the next."""
-    names = []
-    for name, due in before.next_runs.items():
-        unit = before.units.get(name)
-        if unit is not None and unit.active == "inactive" and unit.ended and due - unit.ended <= SLOWEST:
-            names.append(name)
-    return names
-
-
 def seconds_until_run(before: Look, first: Look | None, now: Look | None, steady: float) -> float:
     """Return the seconds until the next look for a frequent job; 0 once each has run since the ``first`` look.
 
@@ -28,7 +18,7 @@ def seconds_until_run(before: Look, first: Look | None, now: Look | None, steady
         return 0
     deadline = first.time + LONGEST_WAIT
     ends: list[float] = [now.time]
-    for name in frequent_jobs(before):
+    for name in before.frequent_jobs:
         unit, due = now.units.get(name), now.next_runs.get(name)
         if unit is None:
             continue

@@ -12,7 +12,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import AT_WORK, LIMIT, Judgement
-from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.look import Look, queries
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.probe import Probe
 from tests.unit.machine.procedure.health.test_judgement import CASES, PATCH, look
@@ -212,3 +212,8 @@ def test_a_cache_is_asked_on_any_port_but_the_bus_of_its_cluster() -> None:
 def test_a_success_that_is_logged_only_at_each_start_is_not_missed(started: int, result: str) -> None:
     line = f"repeats\tapp.service\tline\tgood\t7\t3\t{PATCH - 140}\t{PATCH - 20}\t60\t"
     assert watch(look, look(pid=1, since=started, rows=[line])).result == result
+
+
+@pytest.mark.parametrize(("period", "is_named"), [(60, True), (86_400, False)])
+def test_a_later_look_names_a_frequent_job_since_systemd_lists_no_idle_unit(period: int, is_named: bool) -> None:
+    assert any("job.service" in query.argv for query in queries(with_timer(0, period))) is is_named
