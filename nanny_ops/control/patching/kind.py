@@ -198,7 +198,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         body = patch_store.report_of(tx, order.id)
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
-        advice = next_steps.advice(tx, order, patch_verdict.of(order))
+        verdict = patch_verdict.of(order)
+        advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 

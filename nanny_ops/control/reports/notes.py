@@ -1,10 +1,10 @@
 """What a report says of a patched target beside its packages: facts with their names, and a sentence for each."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted, first_of
-from nanny_ops.protocol.updater import TROUBLE, WHY_NOT_UPDATED
+from nanny_ops.protocol.updater import TROUBLE, WHY_NOT_UPDATED, as_package
 
 Facts = dict[str, list[str]]
 #: Services, packages and files that a sentence names.
@@ -60,8 +60,11 @@ _LASTING = frozenset(
 _LEFT = {"tested_gone": "tested_gone", "untested": "untested_left", "newer_than_tested": "untested_left"}
 
 
-def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
-    """Return the facts of a patch that was kept; ``rechecked`` is None if there is nothing to say of a recheck."""
+def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained: Collection[str] = ()) -> Facts:
+    """Return the facts of a patch that was kept; ``rechecked`` is None if there is nothing to say of a recheck.
+
+    ``explained`` are the held updates that the end of the target's tries names already.
+    """
     facts: Facts = {}
     if (shield := report.protection) is not None and shield.kind != "none":
         if shield.kind == "snapshot" or shield.ours:
@@ -83,7 +86,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None) -> Facts:
         "applications_left": [
             item.describe(rolled_back=False)
             for item in report.updater_results
-            if item.why in _QUIET or item.is_repeated
+            if (item.why in _QUIET or item.is_repeated) and as_package(item.name) not in explained
         ],
         "images": _images(report, ""),
         "image_versions": sorted({item.headline() for item in new}) if any(item.change() for item in new) else [],

@@ -44,7 +44,7 @@ WORDS = {
     "halt_on": "the halt for a degraded guest",
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
-    "max_rollbacks": "the search in the same night",
+    "max_rollbacks": "the search for a guilty update in the same night",
     "undo_losses": "the rollback for a lost function",
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}

@@ -225,7 +225,7 @@ def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
     yield from _by_reason(UNPROTECTED, bare)
     if names := join(target.name for target in targets if ALLOW_BIND_SNAPSHOTS in target.warning):
-        yield f"Could be rolled back automatically: {names}. {ALLOW_BIND_SNAPSHOTS}"
+        yield f"No automatic rollback yet: {names}. {ALLOW_BIND_SNAPSHOTS}"
 
 
 def _images_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.updater import UNKNOWN_KIND
+from nanny_ops.protocol.updater import UNKNOWN_KIND, Updater, is_same_version
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict
 
 #: Packages, services and files that a line names.
@@ -121,6 +121,13 @@ def _has_more_than_packages(order: PatchOperation) -> bool:
     return _has_untried_images(order) or any(item.name not in current for item in report.updaters or ())
 
 
+def _with_versions(updater: Updater) -> str:
+    label = f"{updater.name} {updater.version}".rstrip()
+    if updater.newest and not is_same_version(updater.version, updater.newest):
+        return f"{label} (newest: {updater.newest})"
+    return label
+
+
 def _applications_left(order: PatchOperation) -> list[str]:
     """Return a line for each application that was not updated, unless the verdict names it."""
     report = order.report or PatchReport()
@@ -131,13 +138,13 @@ def _applications_left(order: PatchOperation) -> list[str]:
         return []
     if order.run_updaters and report.updaters == []:
         return ["The guest has no updater."]
-    unknown = [item.problem for item in report.updaters or () if item.kind == UNKNOWN_KIND]
+    problems = [item.problem for item in report.updaters or () if item.problem]
     others = [item for item in report.updaters or () if item.kind != UNKNOWN_KIND and not item.package]
-    labels = [f"{item.name} {item.version}".rstrip() for item in others]
+    labels = [_with_versions(item) for item in others]
     how = "A patch with --updaters runs its updater."
     if order.run_updaters:
         how = "Its updater was not started." if order.mode == "apply" else "A dry run starts no updater."
-    return [f"Not a package: {first_of(labels, NAMED)}. {how}", *unknown] if labels else unknown
+    return [f"Not a package: {first_of(labels, NAMED)}. {how}", *problems] if labels else problems
 
 
 def _has_untried_images(order: PatchOperation) -> bool:

@@ -81,6 +81,7 @@ ADD_EXAMPLES = ("all-guests sat 02:00", "web mon..fri 03:00 --tag web --security
 CHANGE_EXAMPLES = ("all-guests sun 03:00", "all-guests --reboot never --unset security-only")
 CHANGE_OPTIONS = schedule_help.EVERYDAY | {
     "--reboot WHEN": "never, if-required or always.",
+    "--careful": "Add the careful defaults that it lacks.",
     "--unset OPTION": "Give an option its default again.",
 }
 

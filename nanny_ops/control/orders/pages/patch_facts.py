@@ -117,6 +117,8 @@ def _is_superseded(tx: Tx, order: StoredOrder) -> bool:
 
 
 def _next(tx: Tx, order: StoredOrder, patch: PatchOperation, verdict: TargetVerdict, *, has_button: bool) -> list[str]:
+    if sequel := next_steps.sequel(tx, order, verdict):
+        return sequel
     if has_button and not next_steps.goes_on(tx, order):
         return []  # the outlook would be the command that does the same as the button
     lines = _without_label("Next", next_steps.outlook(tx, order, verdict))

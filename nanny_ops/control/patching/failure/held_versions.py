@@ -8,7 +8,7 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import Proof
-from nanny_ops.protocol.updater import spelled_out
+from nanny_ops.protocol.updater import is_application, spelled_out
 
 _CAUSES: dict[Proof, str] = {
     "guest": "The cause is {}, proven by tries on the guest.",
@@ -32,6 +32,13 @@ def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         return f"is suspected of having broken {join_names(names)}"
     return f"was rolled back by an admin on {join_names([item.name for item in broken])}"
+
+
+def until(names: Iterable[str]) -> str:
+    """Return for how long the guilty versions of these packages or applications are held back."""
+    if all(is_application(name) for name in names):
+        return "until there is a newer version, or for two weeks if new versions cannot be looked up"
+    return "until there is a newer version"
 
 
 def release_command(version: Version, *options: str) -> str:

@@ -23,7 +23,7 @@ from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import is_application
-from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
+from nanny_ops.protocol.verdict import CERTAINTY, DOWN, TargetVerdict
 
 _FLAGS = {
     "security_only": "--security-only",
@@ -127,6 +127,20 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     return found
 
 
+def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return what replaces the remedy of a rolled-back patch once a later patch has followed it."""
+    if verdict.reason(Outcome.ROLLED_BACK) is None or verdict.level in DOWN or patch_upgrade.is_upgrade(patch):
+        return []
+    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    if own.order_id == patch.id or own.placed_at <= patch.created_at:
+        return []
+    lines = ["Nothing to do for this order: a later patch has followed."]
+    tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
+    if held := sorted(tried.intersection(own.suspects)):
+        lines.append(f"Still held back: {held_versions.describe(held)}.")
+    return lines
+
+
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
     """Return the patch without the suspects of a failed one; None if there is none, or a later patch has followed."""
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
@@ -200,10 +214,9 @@ def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
     if not own.search.held:
         return "Next: the next run tries again." if step == "run" else "Next: its updates are tried once more."
     if all(is_application(name) for name, _ in own.search.held):
-        # Where no newer release can be learnt, nothing but the admin ends the hold.
         held = held_versions.describe(own.search.held)
         rest = f", and installs the {counted(others, 'package')}" if others else ""
-        until = "until a newer release is known, or for two weeks if none can be"
+        until = held_versions.until(name for name, _ in own.search.held)
         return f"Next: the next {step} holds back {held} {until}{rest}."
     rest = f", and installs the {counted(others, 'other update')}" if others else " until there is a newer version"
     return f"Next: the next {step} holds back {held_versions.describe(own.search.held)}{rest}."

@@ -51,4 +51,5 @@ def _installed(record: SearchRecord) -> str:
     if record.stop != "done":
         return f"{others} installed."
     held = "It is" if len(record.held) == 1 else "They are"
-    return f"{held} held back until there is a newer version, and the {others} installed."
+    until = held_versions.until(one.name for one in record.held)
+    return f"{held} held back {until}, and the {others} installed."

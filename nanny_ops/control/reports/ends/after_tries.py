@@ -22,7 +22,6 @@ from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.search import STOPS, SearchRecord, Try
 from nanny_ops.protocol.text.plural import counted
-from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CODES, DOWN, SEARCHED, TargetVerdict
 
 #: The reasons of a verdict that only tell the way to such an end.
@@ -162,11 +161,9 @@ def _held(tries: _Tries) -> str:
     causes = " ".join(held_versions.causes({(one.name, one.version): one.proof for one in record.held}))
     if not tries.held:
         return f"{causes} The hold has ended since."
-    until = "until there is a newer version"
+    until = held_versions.until(one.name for one in record.held)
     if any(one.proof == "undecided" for one in record.held):
         until = "meanwhile"
-    elif all(is_application(one.name) for one in record.held):
-        until = "until a newer release is known, or for two weeks if none can be"
     return f"{causes} {'They are' if record.held[1:] else 'It is'} held back {until}."
 
 

@@ -90,6 +90,20 @@ def next_night(sim: PackagedFleet) -> None:
     sim.run(7 * 86_400)
 
 
+def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
+    sim: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    sim.schedule(searches=True)
+    sim.check()
+    sim.run(6 * 3600)
+    first = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[0].order_id
+    advice = " ".join(fleet.get(f"/api/patches/{first}").json()["advice"])
+    for text in (advice, words_of(console.get(f"/console/orders/{first}"))):
+        assert "Nothing to do for this order" in text
+        assert "Still held back: cart 2." in text
+        assert "order again" not in text
+
+
 def test_every_view_names_the_version_that_a_schedule_holds(
     held: PackagedFleet, fleet: TestClient, console: TestClient, cli: Cli
 ) -> None:

@@ -18,6 +18,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
+from nanny_ops.protocol.updater import Updater
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
 from tests.support.operator_client import sign_in_as
@@ -82,6 +83,23 @@ def test_a_hold_by_the_listed_name_keeps_an_application_without_an_alarm(
     assert site.started == []
     roll_out(site, UPDATERS)
     assert site.runs == {"shop": "1.1"}
+
+
+def test_a_dry_run_tells_what_the_version_programs_have_said(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def with_own_updaters(job: Job) -> ResultMetadata:
+        found = site.result(job)
+        own = [
+            Updater(name="gitea", version="1.22", newest="v1.23"),
+            Updater(name="pihole", version="6.1", newest="v6.1"),
+            Updater(name="wiki", problem="wiki.version is not executable."),
+        ]
+        return replace(found, report=replace(found.report, updaters=own))
+
+    monkeypatch.setattr(simulated_fleet, "_patch_result", with_own_updaters)
+    said = words("nanny-ops patch shop --dry-run")
+    assert "gitea 1.22 (newest: v1.23)" in said
+    assert "v6.1" not in said
+    assert "wiki.version is not executable." in said
 
 
 def test_the_report_names_an_application_once(site: Site) -> None:

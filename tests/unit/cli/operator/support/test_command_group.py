@@ -70,6 +70,12 @@ def test_arguments_that_do_not_fit_are_in_the_whole_help() -> None:
     assert "The schedule's name." in CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output
 
 
+def test_the_help_of_a_schedule_has_its_careful_defaults() -> None:
+    shown = " ".join(CliRunner().invoke(operator.app, ["schedule", "add", "--help-all"]).output.split())
+    assert "8 if careful, else 1" in shown
+    assert "continue if careful, else wait" in shown
+
+
 def test_commands_with_json_also_have_wide() -> None:
     for words, one in ALL.items():
         options = {name for param in one.params for name in param.opts}

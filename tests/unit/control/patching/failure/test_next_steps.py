@@ -32,6 +32,6 @@ def test_advice_names_the_local_change_that_the_patch_has_overwritten(monkeypatc
         {"code": "major_version", "subject": "Node.js 22", "package": "nodejs"},
     ]
     monkeypatch.setattr(patch_store, "report_of", lambda _tx, _order_id: {"cautions": cautions})
-    (sentence,) = next_steps._overwritten(Mock(), Mock())
+    (sentence,) = next_steps.overwritten(Mock(), Mock())
     assert "/lib/redis.service (of redis-server)" in sentence
     assert "nodejs" not in sentence
