@@ -216,7 +216,9 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
     is_idle = patch_id not in changes_of and not (last_try and last_try.updates)
     *earlier, newest = facts.kept if facts.kept and is_idle else (*facts.kept, patch_id)
     rechecked = facts.rechecked if changes else None
-    noted = notes.of(restored(details.get(newest, {})), rebooted=rebooted, rechecked=rechecked) if is_kept else {}
+    report, search = restored(details.get(newest, {})), _verdict(facts).search
+    held = [one.name for one in search.held] if search else []
+    noted = notes.of(report, rebooted=rebooted, rechecked=rechecked, explained=held) if is_kept else {}
     noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
     if _verdict(facts).reason("loss_stays"):  # its last check has compared it with a state that had the loss
         noted.pop("checked", None)

@@ -193,6 +193,25 @@ def test_a_rollback_for_an_application_blames_none_of_its_packages(
     assert "--include-held app:notes" in checked
 
 
+def test_the_report_names_a_guilty_application_once(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def with_a_package(job: Job) -> ResultMetadata:
+        found, library = site.result(job), PackageChange(name="libssl", old_version="1", version="2")
+        return replace(found, outcome="ok" if found.success else found.outcome, package_list=[library])
+
+    monkeypatch.setattr(simulated_fleet, "_patch_result", with_a_package)
+    site.bad = "1.1"
+    check(site)
+    key = site.sim.start(
+        policy=UPDATERS, select={"names": ["shop"]}, all=False, after_failure="continue", max_rollbacks=8
+    )
+    site.sim.run(600)
+    said = words(f"nanny-ops report {key}")
+    assert "The cause is the application notes 1.1" in said
+    assert "is not updated" not in said
+    assert "for two weeks" in said
+    assert "for two weeks" in site.sim.targets(key)["shop"].verdict.reason("rolled_back_first").detail
+
+
 def test_a_request_says_which_ids_and_fields_it_takes(fleet: TestClient) -> None:
     assert "lists the ids" in fleet.get("/api/proxmox/guests/101").text
     assert "reason, expires_at" in fleet.put("/api/proxmox/guests/101/exclusion", json={"until": "2030-01-01"}).text
