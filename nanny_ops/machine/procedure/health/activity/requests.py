@@ -57,7 +57,9 @@ def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
 
 
 def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
-    """Return whether a habit tells of a success, and is no line of a start, which rollbacks in a row repeat too."""
+    """Return whether a habit tells of a success, and cannot come from the starts and questions of earlier tries."""
+    if any(answer.unit == name for answer in before.all_answers.values()):
+        return False
     unit = before.find(name)
     is_after_start = unit is not None and habit.last - unit.started >= habit.period
     return habit.form == "line" and habit.tone == "good" and is_after_start

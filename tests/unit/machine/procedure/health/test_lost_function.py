@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.judgement import AT_WORK, LIMIT, Judgement
@@ -217,3 +218,10 @@ def test_a_success_that_is_logged_only_at_each_start_is_not_missed(started: int,
 @pytest.mark.parametrize(("period", "is_named"), [(60, True), (86_400, False)])
 def test_a_later_look_names_a_frequent_job_since_systemd_lists_no_idle_unit(period: int, is_named: bool) -> None:
     assert any("job.service" in query.argv for query in queries(with_timer(0, period))) is is_named
+
+
+def test_a_success_that_earlier_questions_may_have_caused_is_not_missed() -> None:
+    line = f"repeats\tapp.service\tline\tgood\t7\t3\t{PATCH - 140}\t{PATCH - 20}\t60\t"
+    answers = {"FTP on port 21": Answer(protocol="FTP", unit="app.service", steps={"greets": Outcome()})}
+    before = replace(look(rows=[line], **OLD), answers=answers)
+    assert watch(lambda at: replace(look(at), answers=answers), before).result == "healthy"
