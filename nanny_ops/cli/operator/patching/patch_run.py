@@ -177,7 +177,7 @@ class RawOptions:
     rollback: Annotated[str, one_of(get_args(Rollback), "When to roll back", rich_help_panel=SAFETY_PANEL)] = "auto"
     start_stopped: Annotated[
         bool,
-        typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=SAFETY_PANEL),
+        typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=METHOD_PANEL),
     ] = False
     rehearse: Annotated[
         bool, typer.Option("--rehearse", help="Try it on a clone of the container first.", rich_help_panel=SAFETY_PANEL)

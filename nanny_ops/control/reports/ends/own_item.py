@@ -54,15 +54,16 @@ def _parts(entry: Entry) -> list[ReportItem]:
         if entry.pending and entry.pending.status != "updates":  # what is held back is pending as a matter of course
             status += f", {entry.pending_words}"
         return [replace(held, status=status)]
-    if held and held.advice and target.outcome == Outcome.EARLIER_FAILURE:  # that advice is the more exact one
-        parts = [replace(part, advice="") for part in parts]
+    if held and held.advice and target.outcome == Outcome.EARLIER_FAILURE:  # that item says the same more exactly
+        parts = [replace(part, lines=[], advice="") for part in parts]
     if held and (held.advice or not entry.says_next_step):
         parts.append(held)
     if entry.has_open_fixes:
         status, advice = "security updates pending", "See why, and install them."
         parts.append(replace(item_of(target), status=status, tone="warn", advice=advice, path="/console/updates"))
     if entry.is_behind:
-        parts.append(replace(item_of(target, arrears.BEHIND), tone="warn", advice=arrears.ADVICE))
+        advice = "" if held and held.advice else arrears.ADVICE
+        parts.append(replace(item_of(target, arrears.BEHIND), tone="warn", advice=advice))
     return parts
 
 

@@ -323,7 +323,7 @@ def test_the_orders_of_a_target_keep_their_stored_names() -> None:
     stored = {f"first_{name}": f"a-{name}" for name in names}
     stored |= {name: f"b-{name}" for name in ("second_patch", "check", *names, "recheck")}
     orders = TargetOrders.from_stored(stored)
-    assert orders.first.rollback_check == "a-rollback_check"
+    assert orders.rounds[0].rollback_check == "a-rollback_check"
     assert list(orders.to_stored().items()) == list(stored.items())
 
 

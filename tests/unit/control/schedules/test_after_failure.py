@@ -187,7 +187,7 @@ def test_a_broken_guest_and_its_partner_are_left_out_until_it_is_healthy(databas
     fleet.schedule()
     first = fleet.night()
     assert "leaves it out until it is repaired" in first, first
-    assert "web1: left out" not in first, first
+    assert ": left out" not in first, first
     fleet.publish("libxml")
     text = fleet.night()
     assert fleet.pending() == {"web1": ["libxml"], "web2": ["libssl", "libxml"]}

@@ -1,6 +1,7 @@
 """A year of weekly nights with bad versions and outages, and nobody at the console."""
 
 import random
+import re
 from collections import Counter
 from datetime import datetime, timedelta
 
@@ -67,7 +68,7 @@ def test_a_year_without_an_admin_leaves_all_healthy_guests_patched(database: Dat
     assert [name for name, guest in guests.items() if not guest.is_healthy] == ["media"]
     assert list(fleet.pending()) == ["media"]
     assert "Next: the schedule leaves it out until it is repaired." in reports[27]
-    assert all("media: left out" in text for week, text in reports.items() if week > 27)
+    assert all(re.search(r"media \(.*?\): left out", text) for week, text in reports.items() if week > 27)
     for name, guest in guests.items():
         tries = Counter(version for patch in guest.rollbacks for version in guest.broken_by & set(patch.items()))
         # Where the agent names no suspect, finding the cause takes further tries.
