@@ -4,6 +4,7 @@ For example, a public port that is now open only on loopback is ``firm`` evidenc
 keeps the time, and ``finding.py`` explains the weights.
 """
 
+import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
@@ -105,12 +106,20 @@ def _changes_beside_services(steady: list[Item], before: Look, now: Look, new: l
     """Return how the ports, sockets, database clusters and timers of before the patch have changed."""
     changes = []
     for item in steady:
-        if item.kind == "service":
+        if item.kind == "service" or _is_named_after_process(item, before):
             continue
         change = profile.change_of(item, before.served.items, now.served, new)
         if change is not None:
             changes.append(change)
     return changes
+
+
+def _is_named_after_process(item: Item, look: Look) -> bool:
+    """Return whether a socket has its service's PID in its name; the profile keeps the short PIDs of a fresh boot."""
+    owner = look.find(item.unit)
+    if item.kind != "socket" or owner is None:
+        return False
+    return str(owner.pid) in re.findall(r"[._/-](\d\d)(?=[._/-]|$)", item.name)
 
 
 def _services_not_up(found: list[Finding], now: Look, unsteady: Collection[tuple[str, str]]) -> set[str]:

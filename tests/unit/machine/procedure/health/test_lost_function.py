@@ -225,3 +225,9 @@ def test_a_success_that_earlier_questions_may_have_caused_is_not_missed() -> Non
     answers = {"FTP on port 21": Answer(protocol="FTP", unit="app.service", steps={"greets": Outcome()})}
     before = replace(look(rows=[line], **OLD), answers=answers)
     assert watch(lambda at: replace(look(at), answers=answers), before).result == "healthy"
+
+
+@pytest.mark.parametrize(("pid", "result"), [(74, "healthy"), (75, "broken")])
+def test_a_socket_that_is_named_after_its_process_goes_with_it(pid: int, result: str) -> None:
+    before = serving(look(pid=pid, since=-900), "socket /run/master.sock.74.tmp listening nginx app.service")
+    assert watch(look, before).result == result
