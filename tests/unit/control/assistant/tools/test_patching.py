@@ -133,8 +133,9 @@ def test_an_estimate_reads_guests_and_their_patch_status_once(site: Site) -> Non
     # These load no list of guests: they ask who still reports one, for the control plane's own, and for a few fields.
     narrow = ("EXISTS", "LIKE", "AS system", "AS nameserver", "FROM guests LEFT OUTER JOIN upkeep")
     reads = [text for text in statements if not any(word in text for word in narrow)]
-    (of_failed_targets,) = (text for text in reads if "FROM upkeep" in text and "IS NOT NULL" in text)
+    of_failed_targets, of_links = (text for text in reads if "FROM upkeep" in text and "IS NOT NULL" in text)
     reads.remove(of_failed_targets)
+    reads.remove(of_links)
     assert [sum(f"FROM {table}" in text for text in reads) for table in ("guests", "upkeep")] == [1, 1]
 
 
