@@ -421,9 +421,10 @@ def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequen
 def _units(reports: Sequence[PatchReport]) -> list[str]:
     """Return the services that were lost, and those whose logs explain a failure; a container has its own files."""
     names = {item.name for one in reports for item in one.losses() if item.kind == "service"}
-    names |= {
-        item.subject for one in reports for item in one.evidence if item.line and item.subject.endswith(".service")
-    }
+    # The node saves the status of each service that has lost a port, a page or an answer, even of a silent one.
+    evidence = [item for one in reports for item in one.evidence]
+    names |= {item.subject for item in evidence if item.kind == "status"}
+    names |= {item.subject for item in evidence if item.line and item.subject.endswith(".service")}
     return sorted(name for name in names if UNIT.fullmatch(name) and ":" not in name)[:MAX_UNITS]
 
 
