@@ -54,6 +54,6 @@ def test_without_pvestatd_a_guest_still_gets_a_backup_and_the_forecast_names_the
     silent = {name: storage(name, 0, status="unknown", total=None) for name in ("local", "archive")}
     assert choose(DISK, silent, None) == "archive"
     [remark] = forecast_protection.of_disks(
-        {"scsi0": "local:100/a.qcow2", "scsi1": "archive:100/b.qcow2"}, silent
+        {"scsi0": "local:100/a.qcow2", "scsi1": "archive:100/b.qcow2"}, silent, bind_snapshots=False
     ).remarks
     assert "pvestatd" in remark
