@@ -120,9 +120,6 @@ def build(
     parts = _gather(tx, subject, targets, children, settings, now)
     summary = _summary(parts)
     attention = summary[0].items
-    remains = subject.parent is not None and subject.parent.status in OPEN
-    tones = {item.tone for item in _attention(parts)}
-    severity: Severity = "failure" if "bad" in tones else "warning" if tones or remains else "success"
     return WorkReport(
         id=subject.id,
         team_id=subject.team_id,
@@ -130,13 +127,23 @@ def build(
         started_at=stamp(subject.started_at),
         begun=not report_store.not_begun(tx, [subject.id]),
         title=wording.line(_title(subject, parts)),
-        severity=severity,
+        severity=_severity(subject, parts),
         lead=wording.line(_lead(subject, children, attention, zone, parts)),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
         summary=[_section(section, zone) for section in summary if section.items],
         targets=targets,
         verdict_counts=verdicts.count(map(verdict_of, targets)),
     )
+
+
+def _severity(subject: Subject, parts: _Parts) -> Severity:
+    """Return the severity that programs read. A night with tries is a warning, even if it leaves nothing to do."""
+    tones = {item.tone for item in _attention(parts)}
+    if "bad" in tones:
+        return "failure"
+    remains = subject.parent is not None and subject.parent.status in OPEN
+    had_tries = any(entry.end for entry in parts.entries)
+    return "warning" if tones or remains or had_tries else "success"
 
 
 def _gather(

@@ -106,7 +106,7 @@ def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
     if heading == ATTENTION:
         assert report.summary[0].items == [item]  # not wiki, which only leaves the suspect
     else:
-        assert (report.severity, item.advice) == ("success", "Nothing to do.")
+        assert (report.severity, item.advice) == ("warning", "Nothing to do.")
 
 
 def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(site: Site) -> None:

@@ -94,7 +94,7 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     fleet.run(6 * HOUR)
     report = fleet.last_report()
     (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
-    assert (report.title, report.severity) == ("web: 1 patched, shop 2 held back", "success")
+    assert (report.title, report.severity) == ("web: 1 patched, shop 2 held back", "warning")
     assert entry.lines[0].startswith("It works. It got 20 updates")
     assert entry.lines[1:] == [
         "Before the rollback: app.service has failed.",

@@ -58,4 +58,11 @@ def test_a_guest_that_its_reboot_leaves_stopped(named: str, follows: Next) -> No
 
 def test_exactly_these_ends_roll_back() -> None:
     ends = {end for end in StepEnd if step_end.follows(end) is Next.ROLL_BACK}
-    assert ends == {"unhealthy", "broken_and_moved", "did_not_start", "did_not_boot", "installation_stopped"}
+    assert ends == {
+        "unhealthy",
+        "broken_and_moved",
+        "did_not_start",
+        "did_not_boot",
+        "installation_stopped",
+        "broke_clients",
+    }
