@@ -346,8 +346,7 @@ class Judgement:
         old = course.before.served.find("service", name)
         if name.startswith(CONTAINER) and old is None:
             return False  # a job, or a container that was down or crashing before
-        has_finding = any(one.unit == name and one.change.how in ("changed", "crashing") for one in self.findings)
-        if has_finding and course.restarts[name]:
+        if course.restarts[name] and any(one.unit == name and _is_about_restarts(one) for one in self.findings):
             return False  # its restarts are known already, and it would never stay up
         # Either look will do: a look reads the profile a moment before the units, and may catch it between two starts.
         present = course.last.served.find("service", name) if course.last else None
@@ -387,6 +386,11 @@ def _result_of(due: list[Finding]) -> str:
     if due:
         return "unknown"
     return "healthy"
+
+
+def _is_about_restarts(finding: Finding) -> bool:
+    """Return whether a finding tells of a new crash loop or an old one. An error in a log may only precede a loop."""
+    return finding.change.how == "crashing" or (finding.change.how == "changed" and finding.weight == "note")
 
 
 def _as_note_if_harmless(finding: Finding) -> Finding:

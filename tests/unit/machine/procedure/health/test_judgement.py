@@ -82,6 +82,16 @@ def test_watch_classifies_each_service_behavior(case: str) -> None:
     assert watch(guest)[0] == result
 
 
+@pytest.mark.safeguard
+def test_a_telling_error_does_not_end_the_watch_before_the_crash_loop_shows() -> None:
+    def guest(at: float) -> Look:
+        count = int(at // 6)
+        error = f"telling_journal\tapp.service\tmodule\t{int(PATCH)}\t{int(PATCH + at)}\tNo module named queue"
+        return look(at, pid=2 + count, since=count * 6, restarts=count, rows=[error, "journal_begins\tapp.service\t1"])
+
+    assert watch(guest)[0] == "broken"
+
+
 def test_a_crash_loop_from_before_the_patch_is_no_loss() -> None:
     assert watch(crashing(8), restarts=40, since=-5)[0] == "healthy"
 
