@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.patching.chosen_holds import Held
-from nanny_ops.control.reports import entry as report_entry
+from nanny_ops.control.reports.ends import entry as report_entry
 from nanny_ops.protocol.report import ReportTarget
 from nanny_ops.protocol.verdict import TargetVerdict
 from nanny_ops.protocol.views.upkeep import UpkeepRow

@@ -85,11 +85,12 @@ def test_watch_classifies_each_service_behavior(case: str) -> None:
 @pytest.mark.safeguard
 def test_a_telling_error_does_not_end_the_watch_before_the_crash_loop_shows() -> None:
     def guest(at: float) -> Look:
-        count = int(at // 6)
-        error = f"telling_journal\tapp.service\tmodule\t{int(PATCH)}\t{int(PATCH + at)}\tNo module named queue"
-        return look(at, pid=2 + count, since=count * 6, restarts=count, rows=[error, "journal_begins\tapp.service\t1"])
+        count = int(at // 8)
+        logged = datetime.fromtimestamp(PATCH + at, UTC).strftime("%Y-%m-%d %H:%M:%S")
+        error = f"telling_journal\tapp.service\tmodule\t{logged}\t{logged}\tNo module named queue"
+        return look(at, pid=2 + count, since=count * 8, restarts=count, rows=[error, "journal_begins\tapp.service\t1"])
 
-    assert watch(guest)[0] == "broken"
+    assert watch(guest, rows=["signs"])[0] == "broken"
 
 
 def test_a_crash_loop_from_before_the_patch_is_no_loss() -> None:
