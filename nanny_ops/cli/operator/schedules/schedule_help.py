@@ -31,8 +31,7 @@ def with_examples(examples: Sequence[str], options: Mapping[str, str] = EVERYDAY
             super().__init__(*args, **more)
             for option in self.params:
                 if isinstance(option, TyperOption) and option.name in _CAREFUL and not option.is_flag:
-                    plain = "" if option.default in (None, "") else f", else {option.default}"
-                    option.show_default = f"{_CAREFUL[option.name]} if careful{plain}"
+                    option.help = f"{option.help} A careful schedule has {_CAREFUL[option.name]}."
 
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the short help, unless the full one is asked for."""
