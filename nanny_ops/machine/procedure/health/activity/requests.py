@@ -24,7 +24,8 @@ def find(before: Look, now: Look, restarted: Collection[str]) -> Iterator[Findin
         if any(one.tone == "good" for one in successors):  # it has other words now
             continue
         item = Item("service", name, "running", unit=name)
-        refusals = (one for one in successors if one.tone == "bad" and _takes_its_place(one, habit, before, now))
+        errors = (one for one in successors if one.tone == "bad" and _repeats_since_start(one, name, now))
+        refusals = (one for one in errors if _takes_its_place(one, habit, before, now))
         if refusal := next(refusals, None):
             # The other machine may be in its own patch.
             patience = SILENT if decisive_line.blames_another(refusal.line) else max(RETRYING, habit.longest_gap)
@@ -60,9 +61,13 @@ def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
     """Return whether a habit tells of a success, and cannot come from the starts and questions of earlier tries."""
     if any(answer.unit == name for answer in before.all_answers.values()):
         return False
-    unit = before.find(name)
-    is_after_start = unit is not None and habit.last - unit.started >= habit.period
-    return habit.form == "line" and habit.tone == "good" and is_after_start
+    return habit.form == "line" and habit.tone == "good" and _repeats_since_start(habit, name, before)
+
+
+def _repeats_since_start(kind: Repeat, name: str, look: Look) -> bool:
+    """Return whether the present process of a service repeats a line, and has not just logged it at each start."""
+    unit = look.find(name)
+    return unit is not None and kind.last - unit.started >= kind.period
 
 
 def _last_seen(habit: Repeat, now: Look) -> int:

@@ -7,6 +7,8 @@ from nanny_ops.machine.procedure.health.unit import number
 
 #: Lines that show a rhythm, and the longest period in seconds for which a watch waits.
 OFTEN, SLOWEST = 3, 75
+#: Seconds that those lines must span; a shorter burst is a single task, such as a download.
+LASTING = 20
 #: Habits that a watch follows.
 MAX_HABITS = 30
 
@@ -56,4 +58,5 @@ def parse(rows: Sequence[str]) -> list[Repeat]:
 
 def habits(repeats: Sequence[Repeat], time: int) -> list[Repeat]:
     """Return the kinds that show work which was going on at a time."""
-    return [one for one in repeats if one.tone != "bad" and one.lines >= OFTEN and one.goes_on(time)][:MAX_HABITS]
+    regular = (one for one in repeats if one.lines >= OFTEN and one.last - one.first >= LASTING)
+    return [one for one in regular if one.tone != "bad" and one.goes_on(time)][:MAX_HABITS]

@@ -120,6 +120,17 @@ def test_in_a_busy_log_only_a_refusal_with_the_same_rhythm_counts(period: int, w
     assert watch(guest, look(rows=[kind("plain", 1, 10, 0), kind("plain", 2, 5, 0)], **OLD)).result == result
 
 
+@pytest.mark.parametrize(
+    ("work_began", "last_warning", "is_lost"),
+    [(-60, 75, True), (-7, 75, False), (-60, 1, False)],
+    ids=["regular", "a burst of work", "a warning at each start"],
+)
+def test_both_the_work_and_its_refusal_must_be_regular(work_began: int, last_warning: int, is_lost: bool) -> None:
+    work = f"repeats\tapp.service\tline\tgood\t1\t3\t{PATCH + work_began}\t{PATCH}\t2\t"
+    warning = f"repeats\tapp.service\tline\tbad\t2\t2\t{PATCH - 70}\t{PATCH + last_warning}\t70\t"
+    assert any(requests.find(look(rows=[work], **OLD), look(80, rows=[work, warning]), [])) == is_lost
+
+
 def container_rows(its_shell: list[str], line: str, at: int) -> list[str]:
     """Return the rows for the container db, which has logged a line every ten seconds, as ``docker logs -t`` has it."""
     times = (datetime.fromtimestamp(PATCH + second, UTC) for second in range(at - 30, at + 1, 10))
