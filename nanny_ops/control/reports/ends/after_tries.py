@@ -93,6 +93,8 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
 
 def without_way(verdict: TargetVerdict) -> TargetVerdict:
     """Return a verdict without the warning that it has had tries; a loss that stays is an end, and is kept."""
+    if verdict.search is None:  # stored before 0.6.0, so only that warning tells of the rollback
+        return verdict
     reasons = [reason for reason in verdict.reasons if reason.code not in SEARCHED or reason.code == "loss_stays"]
     if reasons == verdict.reasons:
         return verdict

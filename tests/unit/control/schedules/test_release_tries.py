@@ -118,8 +118,9 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     assert f"It works. It got {len(guest.has) - 1} updates" in report
     assert "Nothing to do." in report
     (reported,) = fleet.last_report().targets
-    left = [text.split()[0] for text in reported.facts.get("applications_left", ()) if "is not updated" in text]
-    assert [*left, *reported.facts.get("images_held", ())] == ([bare(guilty)] if guilty in releases else [])
+    assert bare(guilty) in report.partition("The cause is ")[2].partition(", proven")[0]
+    assert "is not updated" not in report  # neither an innocent application, nor the guilty one a second time
+    assert reported.facts.get("images_held", []) == ([bare(guilty)] if guilty.startswith("image:") else [])
     report = fleet.night()
     assert (fleet.pending(), len(guest.rollbacks)) == ({"shop": [guilty]}, search.rollbacks)
     assert "Nothing needs attention. HELD BACK - shop" in report
