@@ -3,7 +3,7 @@
 import copy
 import re
 import textwrap
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from typing import Any
 
@@ -48,6 +48,8 @@ PLURALS = {
 #: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
 ARGUMENTS = "arguments"
 YES = ("--yes", "-y")
+#: The parameters of a command, by their heading in its help.
+Groups = dict[str, list[Any]]
 
 
 class Noun(typer.Typer):
@@ -208,17 +210,13 @@ class NounCommand(TyperCommand):
         """Write the help in plain text: common options first, then groups, as far as they fit a screen."""
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
-        groups = _groups(self.get_params(ctx))
-        others = {title: options for title, options in groups.items() if title not in {"Arguments", "Options"}}
-        # From the longest form to the shortest, in which only the usage names the arguments.
-        forms = [(["Arguments", "Options", *others], {}), (["Arguments", "Options"], others), (["Options"], others)]
-        for titles, named in forms:
+        for explained, named in _help_forms(_groups(self.get_params(ctx))):
             page = copy.deepcopy(formatter)
-            for title in titles:
-                _write_section(groups.get(title, []), ctx, page, title)
+            for title, params in explained.items():
+                _write_section(params, ctx, page, title)
             if named:
                 _write_names(named, page)
-            if not others or ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN:
+            if ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN:
                 break
         formatter.buffer = page.buffer
 
@@ -302,15 +300,29 @@ def _remember(ctx: Any, _param: Any, value: bool) -> None:
     ctx.meta[WIDE] = value
 
 
-def _groups(params: list[Any]) -> dict[str, list[Any]]:
+def _groups(params: list[Any]) -> Groups:
     """Return arguments, common options and the others, grouped by heading."""
     if HELP_ALL in params[-1].opts:  # its line mentions --help, too
         params = [param for param in params if "--help" not in param.opts]
-    found: dict[str, list[Any]] = {}
+    found: Groups = {}
     for param in params:
         usual = "Arguments" if param.param_type_name == "argument" else "Options"
         found.setdefault(getattr(param, "rich_help_panel", None) or usual, []).append(param)
     return found
+
+
+def _help_forms(groups: Groups) -> Iterator[tuple[Groups, Groups]]:
+    """Yield the groups that a help explains and those that it only names, from the longest form to the shortest."""
+    common = {title: groups.get(title, []) for title in ("Arguments", "Options")}
+    others = {title: options for title, options in groups.items() if title not in common}
+    yield common | others, {}
+    if not others:  # there is no --help-all that could explain the rest
+        return
+    yield common, others
+    yield {"Options": common["Options"]}, others  # the usage names the arguments
+    output = [option for option in common["Options"] if option.name in DISPLAY_OPTIONS]
+    if output:
+        yield {"Options": [option for option in common["Options"] if option not in output]}, others | {"Output": output}
 
 
 def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
@@ -320,7 +332,7 @@ def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) 
             formatter.write_dl(rows, col_max=26)
 
 
-def _write_names(groups: dict[str, list[Any]], formatter: Any) -> None:
+def _write_names(groups: Groups, formatter: Any) -> None:
     """Write the names of options, a paragraph for each group."""
     formatter.write_paragraph()
     for title, options in groups.items():
