@@ -13,6 +13,10 @@ OVERRULED = {
     "report": {"--full": "--list", "--last-run": "--list"},
     "patch now": {"--no-wait": "--fail-on"},
 }
+#: By option that never has an effect, the advice for its user.
+IGNORED = {
+    "schedule change": {"--all": "to widen the selection, reset each option that narrows it, as in --unset name"},
+}
 
 
 def warnings(path: Sequence[str], typed: Collection[str]) -> list[str]:
@@ -25,4 +29,7 @@ def warnings(path: Sequence[str], typed: Collection[str]) -> list[str]:
     for option, other in OVERRULED.get(command, {}).items():
         if option in typed and other in typed:
             found.append(f"{option} has no effect with {other}; leave one out.")
+    for option, advice in IGNORED.get(command, {}).items():
+        if option in typed:
+            found.append(f"{option} has no effect here; {advice}.")
     return found
