@@ -1,5 +1,6 @@
-"""The configuration in the docs, run by Prometheus and Alertmanager against the certificate of getting-started."""
+"""The configuration in the docs, run by Prometheus, Alertmanager and curl against a self-made certificate."""
 
+import json
 import re
 import shutil
 import ssl
@@ -104,6 +105,17 @@ def test_prometheus_scrapes_each_job_over_tls(section: str, jobs: int, folder: P
     with running("prometheus", file, f"--storage.tsdb.path={folder / str(jobs)}") as prometheus:
         found = [(item["scrapeUrl"].partition(":")[0], item["health"], item["lastError"]) for item in until(scraped)]
     assert found == [("https", "up", "")] * jobs
+
+
+def test_curl_lists_the_pending_updates(folder: Path, plane: httpx.Client) -> None:
+    (line,) = re.findall(r"(?m)^.* curl .*", (ROOT / "docs/fleet.md").read_text())
+    settings = {
+        "NANNY_URL": str(plane.base_url),
+        "NANNY_TOKEN": (folder / "prometheus/nanny-token").read_text().strip(),
+        "NANNY_CA_FILE": str(folder / "tls/ca.pem"),
+    }
+    printed = subprocess.check_output(["sh", "-c", line], env=settings, timeout=TIME_LIMIT)
+    assert "pve1" in [row["name"] for row in json.loads(printed)["items"]]
 
 
 def test_an_alert_of_alertmanager_starts_an_investigation(folder: Path, plane: httpx.Client) -> None:

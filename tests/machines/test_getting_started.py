@@ -38,7 +38,8 @@ from tests.support.waiting import until
 
 # The packages are built on the way, and the first test may have to make the images.
 pytestmark = [pytest.mark.machine, pytest.mark.timeout(2400)]
-README = [text for _, text in split((ROOT / "README.md").read_text().split("```")[1].splitlines()[1:])]
+INSTALL = (ROOT / "README.md").read_text().partition("## Install\n")[2].split("```")[1]
+README = [text for _, text in split(INSTALL.splitlines()[1:])]
 IN_CONTAINER, _, ON_MACHINE = (ROOT / "docs/getting-started.md").read_text().partition("## On a machine of its own")
 PLANE, NODE, EMAIL = "ops.example.com", "pve1", "you@example.com"
 CONTAINER, GOOD, BAD = "100", 101, 102

@@ -52,6 +52,14 @@ def test_the_preview_of_many_guests_places_no_order(typed: Type, fleet: TestClie
     assert fleet.get("/api/orders").json()["items"] == []
 
 
+def test_a_schedule_begins_with_one_guest_and_is_widened(typed: Type) -> None:
+    added, widened = typed("schedules.md", "Begin with one guest")
+    assert "web1" in added
+    assert "db1" not in added
+    assert re.search("Now also patched: .*db1", widened)
+    assert "--unset name" in CliRunner().invoke(app, ["schedule", "change", "weekly", "--all"]).stderr
+
+
 def test_a_shared_window_gets_a_blackout_and_a_careful_schedule(typed: Type, fleet: TestClient) -> None:
     typed("schedules.md", "Windows and blackouts")
     assert "Stocktaking" in fleet.get("/api/windows/saturday").text
