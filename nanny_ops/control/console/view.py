@@ -15,8 +15,8 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from nanny_ops import __version__
-from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.console import asset, directory, display, navigation, terms
+from nanny_ops.control.accounts.principal import Person, Role
+from nanny_ops.control.console import advice, asset, directory, display, navigation, terms
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
@@ -32,9 +32,10 @@ REFRESH_HEADER = "X-Console-Refresh"
 class View:
     """One page while it is rendered; ``view()`` in templates."""
 
-    def __init__(self, request: Request) -> None:
+    def __init__(self, request: Request, person: Person | None = None) -> None:
         """Read the browser's preferences, and consume its pending notice."""
         self.request = request
+        self.person = person
         self.now = getattr(request.state, "began", None) or services_of(request).clock()
         self.form: FormState = getattr(request.state, "refused", None) or FormState()
         self.csrf = browser.csrf_token(request)
@@ -54,6 +55,11 @@ class View:
     def manual(self) -> str:
         """Return the address of this page's page of the manual."""
         return navigation.manual_url(directory.manual_of(self.request.scope["endpoint"], self.request.app.routes))
+
+    def may(self, role: Role, team_id: str = "") -> bool:
+        """Return whether the reader has a role in a team, or else in any."""
+        teams = self.person.teams_as(role) if self.person else ()
+        return team_id in teams if team_id else bool(teams)
 
     def url(self, path: str = "", /, **changes: object) -> str:
         """Return this address or another path with changed query parameters; empty ones are left out."""
@@ -97,7 +103,7 @@ def _sign(request: Request, value: str) -> str:
 
 def render(request: Request, person: Person | None, name: str, values: Mapping[str, Any]) -> HTMLResponse:
     """Render a template; the page of a refused form has the status of its error."""
-    view = View(request)
+    view = View(request, person)
     token = _VIEW.set(view)
     try:
         text = TEMPLATES.get_template(name).render({"person": person, **values})
@@ -121,6 +127,8 @@ TEMPLATES = Environment(
     auto_reload=False,
 )
 TEMPLATES.filters.update(
+    advice_parts=advice.parts,
+    in_words=advice.in_words,
     ago=lambda at: display.ago(at, _VIEW.get().now),
     local=lambda at, pattern="%Y-%m-%d %H:%M %Z": at.astimezone(_VIEW.get().zone).strftime(pattern),
     duration=display.duration,

@@ -5,13 +5,13 @@ from urllib.parse import urlencode
 
 from fastapi import Response
 
-from nanny_ops.control.console import directory, manual
+from nanny_ops.control.console import advice, directory, manual
 from nanny_ops.control.console.display import short
 from nanny_ops.control.console.navigation import entries_for, manual_url
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.pages.guest import all_guests
-from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
 from nanny_ops.control.orders.store import order_store
 
 router = make_router()
@@ -78,6 +78,23 @@ def _indirect(visit: Visit, pages: dict[str, directory.Listing], text: str) -> l
 
 @router.get("/search")
 @directory.page("Search", "reference/console#keys")
-async def show_search(visit: AsVisit, q: str = "") -> Response:
-    """Show the same as a page."""
-    return visit.render("search.html", text=q, hits=await find(visit, q))
+async def show_search(visit: AsVisit, q: str = "", to: str = "") -> Response:
+    """Show the same as a page; with ``to``, go to that place of the guest or snapshot which a button has named."""
+    hits = await _places(visit, q[:200], to) if q and to in advice.GUEST_PLACES else []
+    if len(hits) == 1:
+        return visit.redirect(hits[0].url)
+    return visit.render("search.html", text=q, hits=hits or await find(visit, q))
+
+
+async def _places(visit: Visit, name: str, place: str) -> list[Hit]:
+    """Return the place for each guest with exactly this VMID or name; several clusters may have one."""
+    guests = [entry.guest for entry in await all_guests(visit, rated=False) if not entry.guest.gone_at]
+    named = [guest for guest in guests if name == (str(guest.vmid) if name.isdecimal() else guest.name)]
+    if named or place != "snapshots":
+        url = advice.GUEST_PLACES[place]
+        return [Hit(short(guest.name), f"{guest.vmid} on {short(guest.node)}", url.format(guest.id)) for guest in named]
+    wanted = snapshot_store.Filter(name=name, kind="snapshot")
+    rows, _ = await visit.control.database.read(
+        lambda tx: snapshot_store.page(tx, visit.person.teams, wanted, SHOWN, 0)
+    )
+    return [Hit(short(row.name), f"Snapshot of {row.vmid}", f"/console/snapshots/{row.id}/rollback") for row in rows]

@@ -68,6 +68,7 @@ class Filter:
     states: Sequence[str] = ()
     before: datetime | None = None
     id_prefix: str = ""
+    name: str = ""
 
 
 def named(tx: Tx, scope: str, vmid: int, kind: str, name: str) -> Snapshot | None:
@@ -216,6 +217,8 @@ def _filtered(teams: Collection[str], wanted: Filter) -> ColumnElement[bool]:
             chosen &= snapshots.c[name] == value
     if wanted.id_prefix:
         chosen &= has_prefix(snapshots.c.id, "snapshot", wanted.id_prefix)
+    if wanted.name:
+        chosen &= snapshots.c.name == wanted.name
     if wanted.states:
         chosen &= snapshots.c.state.in_(wanted.states)
     if wanted.before is not None:

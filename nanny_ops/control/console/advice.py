@@ -1,0 +1,159 @@
+"""Advice is written once, and names commands; a page names the button that does the same.
+
+Templates use ``ui.advice`` for a text that is entirely ours, and ``ui.reason`` for one that may quote a guest or a
+user. Only the first makes buttons. Each is a link to the page with the form, which has the question and the CSRF token.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from nanny_ops.control.accounts.principal import Role
+
+
+class Counterpart(NamedTuple):
+    """The place in the console that does what a command does."""
+
+    #: A regular expression for the words after ``nanny-ops``; ``{}`` is an argument, which the address may use.
+    command: str
+    label: str
+    #: Below ``/console/``.
+    address: str
+    role: Role = "viewer"
+    #: Where a reader without the button finds it; empty for an entry of the menu.
+    place: str = ""
+
+
+_GUEST = "search?q={}&to="
+_OF_GUEST, _OF_ORDER, _OF_AGENT = "on the guest's page", "on the order's page", "on the agent's page"
+#: The places of a guest. Advice knows only its VMID, so the search leads there.
+GUEST_PLACES = {
+    "accept-loss": "/console/guests/{}/patch?accept_loss=true",
+    "actions": "/console/guests/{}",
+    "exclusion": "/console/guests/{}?open=exclusion#exclusion",
+    "history": "/console/guests/{}#history",
+    "patch": "/console/guests/{}/patch",
+    "readiness": "/console/release-upgrades/{}",
+    "snapshots": "/console/guests/{}#snapshots",
+}
+#: The first match counts. A command with other options has no counterpart, since the form would lose them.
+COUNTERPARTS = (
+    Counterpart("agent confirm {}", "Confirm…", "agents/{}", "operator", _OF_AGENT),
+    Counterpart("agent confirm ID", "Confirm…", "agents", "operator", _OF_AGENT),
+    Counterpart("agent list", "Agents", "agents"),
+    Counterpart("agent revoke {}", "Revoke…", "agents/{}", "operator", "on the page of the agent {}"),
+    Counterpart("cve (?:list|show|show CVE)", "CVEs", "cves"),
+    Counterpart("cve show {}", "{}", "cves/{}", place="under CVEs"),
+    Counterpart("cve targets", "CVEs by host and guest", "cve-targets", place="under CVEs"),
+    Counterpart("finding list", "Findings", "findings"),
+    Counterpart("guest exclude", "Leave alone…", "guests", "operator", _OF_GUEST),
+    Counterpart("guest exclude {}", "Leave alone…", _GUEST + "exclusion", "operator", _OF_GUEST),
+    Counterpart("guest include {}", "End the exclusion…", _GUEST + "exclusion", "operator", _OF_GUEST),
+    Counterpart("guest list", "Guests", "guests"),
+    Counterpart("hold (?:list|proposals)", "Holds", "holds"),
+    Counterpart("hold remove .+", "Release…", "holds", "operator", "under Holds"),
+    Counterpart("join", "Join a node…", "join", "operator", "under Agents"),
+    Counterpart("node patch(?: run)?", "Plan a maintenance…", "new-maintenance", "operator", "under Maintenance"),
+    Counterpart("node patch show {}", "The maintenance", "maintenances/{}", place="under Maintenance"),
+    Counterpart("notification add", "Add a notification…", "notifications/new", "admin", "under Notifications"),
+    Counterpart("notification list", "Notifications", "notifications"),
+    Counterpart("notification test {}", "Send a test…", "notifications/{}", "admin", "under Notifications"),
+    Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_ORDER),
+    Counterpart("patch run --vmid {}", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
+    Counterpart("patch show {}", "The order", "orders/{}", place="under Orders"),
+    Counterpart(r"patch (\d+)", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
+    Counterpart(r"patch (\d+) --accept-loss", "Patch as it is…", _GUEST + "accept-loss", "operator", _OF_GUEST),
+    Counterpart("patch NAME --dry-run", "Dry run…", "guests", "operator", _OF_GUEST),
+    Counterpart("reboot", "Reboot…", "guests", "operator", _OF_GUEST),
+    Counterpart("reboot {}", "Reboot…", _GUEST + "actions", "operator", _OF_GUEST),
+    Counterpart("release-upgrade check", "Release upgrades", "release-upgrades"),
+    Counterpart("release-upgrade continue {}", "Continue…", _GUEST + "history", "operator", _OF_ORDER),
+    Counterpart("release-upgrade rollback {}", "Roll back now…", _GUEST + "history", "operator", _OF_ORDER),
+    Counterpart("release-upgrade show {}", "Its readiness", _GUEST + "readiness", place="under Release upgrades"),
+    Counterpart("report(?: --list)?", "Reports", "reports"),
+    Counterpart("report {}", "The report", "reports/{}", place="under Reports"),
+    Counterpart("rollout plan", "The plan", "rollouts", place="on the rollout's page"),
+    Counterpart("rollout show {}", "The rollout", "rollouts/{}", place="under Rollouts"),
+    Counterpart("schedule add", "Add a schedule…", "new-schedule", "operator", "under Schedules"),
+    Counterpart("schedule list", "Schedules", "schedules"),
+    Counterpart("schedule resume", "Resume…", "schedules", "operator", "under Schedules"),
+    Counterpart("schedule resume {}", "Resume…", "schedules/{}", "operator", "under Schedules"),
+    Counterpart("schedule run", "Run now…", "schedules", "operator", "on the schedule's page"),
+    Counterpart("schedule show {}", "The schedule", "schedules/{}", place="under Schedules"),
+    Counterpart("script list", "Scripts", "scripts"),
+    Counterpart("snapshot list --guest {}", "Snapshots", _GUEST + "snapshots", place=_OF_GUEST),
+    Counterpart(
+        r"snapshot prune --agent \S+ --guest {} --keep 0 --watch",
+        "Remove its snapshots…",
+        _GUEST + "snapshots",
+        "operator",
+        _OF_GUEST,
+    ),
+    Counterpart("snapshot rollback {}", "Roll back…", _GUEST + "snapshots", "operator", _OF_GUEST),
+    Counterpart("updates", "Updates", "updates"),
+    Counterpart("user add", "Add a user…", "users", "admin", "under Users"),
+    Counterpart("window list", "Windows", "windows"),
+)
+#: Neither a placeholder such as GUEST, nor a subcommand of ``patch`` or ``reboot``.
+_ARGUMENT = r"(?!(?:[A-Z]+|run|list|show|log)(?: |$))([A-Za-z0-9][\w.-]{0,127})"
+_PATTERNS = [(re.compile(item.command.format(_ARGUMENT), re.ASCII), item) for item in COUNTERPARTS]
+_QUOTED = r"(?P<quote>['`])(?P<quoted>nanny-(?:ops|agent) [^'`\n]{1,300})(?P=quote)"
+#: After a colon, up to the next sentence. It takes what a shell's quotes enclose, so no argument passes for a command.
+_BARE = r"""(?<=: )(?P<bare>nanny-ops(?: (?![A-Z][a-z])(?:'[^']*+'?|"'"|[^\s'])++)++)"""
+_COMMAND = re.compile(rf"(?P<verb>\b[Rr]un:? )?(?:{_QUOTED}|{_BARE})")
+_VERBS = {"run ": "choose ", "run: ": "choose ", "Run ": "Choose ", "Run: ": "Choose "}
+
+
+class Button(NamedTuple):
+    """A counterpart with its argument filled in."""
+
+    label: str
+    url: str
+    role: Role
+    #: What stands in a sentence in place of the button.
+    words: str
+
+
+class Part(NamedTuple):
+    """Some words, and the button or else the command that follows them."""
+
+    text: str
+    button: Button | None = None
+    command: str = ""
+
+
+def button_for(command: str) -> Button | None:
+    """Return the button for a command line; None if only a terminal can do that."""
+    for pattern, item in _PATTERNS:
+        if match := pattern.fullmatch(command.removeprefix("nanny-ops ")):
+            label = item.label.format(*match.groups())
+            address = item.address.format(*match.groups())
+            place = item.place.format(*match.groups()) or "in the menu"
+            return Button(label, f"/console/{address}", item.role, f"“{label.removesuffix('…')}” {place}")
+    return None
+
+
+def parts(text: str) -> Iterator[Part]:
+    """Split a text at the commands that it quotes."""
+    position = 0
+    for match in _COMMAND.finditer(text):
+        before, verb = text[position : match.start()], match["verb"] or ""
+        if button := button_for(match["quoted"] or match["bare"]):
+            yield Part(before + _VERBS.get(verb, verb), button)
+        elif match["quoted"]:
+            yield Part(before + verb, command=match["quoted"])
+        else:  # it may be a sentence that begins with our name
+            yield Part(before + match[0])
+        position = match.end()
+    yield Part(text[position:])
+
+
+def in_words(text: str | None) -> str:
+    """Return a text that says where the button is for each command that has one."""
+
+    def reword(match: re.Match[str]) -> str:
+        button = button_for(match["quoted"] or match["bare"])
+        verb = match["verb"] or ""
+        return _VERBS.get(verb, verb) + button.words if button else match[0]
+
+    return _COMMAND.sub(reword, text or "")
