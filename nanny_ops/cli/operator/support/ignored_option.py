@@ -6,16 +6,13 @@ from collections.abc import Collection, Sequence
 NEEDS = {
     "": {"--every": "--watch"},
     "report": {"--limit": "--list"},
+    "schedule change": {"--all": "--unset"},  # the stored criteria still narrow the selection
     **{f"{noun} show": {"--since": "--history", "--until": "--history"} for noun in ("guest", "node", "storage")},
 }
 #: By option, the one beside which it does nothing.
 OVERRULED = {
     "report": {"--full": "--list", "--last-run": "--list"},
     "patch now": {"--no-wait": "--fail-on"},
-}
-#: By option that never has an effect, the advice for its user.
-IGNORED = {
-    "schedule change": {"--all": "to widen the selection, reset each option that narrows it, as in --unset name"},
 }
 
 
@@ -29,7 +26,4 @@ def warnings(path: Sequence[str], typed: Collection[str]) -> list[str]:
     for option, other in OVERRULED.get(command, {}).items():
         if option in typed and other in typed:
             found.append(f"{option} has no effect with {other}; leave one out.")
-    for option, advice in IGNORED.get(command, {}).items():
-        if option in typed:
-            found.append(f"{option} has no effect here; {advice}.")
     return found

@@ -57,7 +57,7 @@ def test_a_schedule_begins_with_one_guest_and_is_widened(typed: Type) -> None:
     assert "web1" in added
     assert "db1" not in added
     assert re.search("Now also patched: .*db1", widened)
-    assert "--unset name" in CliRunner().invoke(app, ["schedule", "change", "weekly", "--all"]).stderr
+    assert "without --unset" in CliRunner().invoke(app, ["schedule", "change", "weekly", "--all"]).stderr
 
 
 def test_a_shared_window_gets_a_blackout_and_a_careful_schedule(typed: Type, fleet: TestClient) -> None:
