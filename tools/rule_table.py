@@ -12,7 +12,7 @@ from tools.generated_page import cell, main
 FILE = ROOT / "docs/reference/rules.md"
 HEAD = """# Rules and probes
 
-Written by `./run docs`, for [diagnosis rules](../investigations.md#add-a-rule).
+Written by `./run docs`, for [diagnosis rules](investigations.md#add-a-rule).
 Each probe is followed by its fields and its rules.
 A rule marked *composed* is tested only on output written for the test; the others on a recording of the real fault.
 """

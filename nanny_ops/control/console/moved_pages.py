@@ -9,7 +9,7 @@ MOVED = {
     "console": "fleet#in-the-console",
     "cost": "reference/assistant#costs",
     "cve-report": "cves#prove-that-they-are-fixed",
-    "diagnosis-rules": "investigations#add-a-rule",
+    "diagnosis-rules": "reference/investigations#add-a-rule",
     "documents": "development/documents",
     "ebpf": "reference/investigations#kernel-traces",
     "findings": "fleet#findings",

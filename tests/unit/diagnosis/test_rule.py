@@ -11,7 +11,7 @@ from nanny_ops.errors import SettingsError
 from tests.diagnosis_faults.replay import replay
 from tests.support.tree import ROOT
 
-EXAMPLE = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/investigations.md").read_text(), re.DOTALL)[0]
+EXAMPLE = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/reference/investigations.md").read_text(), re.DOTALL)[0]
 MISTAKES = [
     ("title", "titel", "unknown key 'titel'; the closest is 'title'"),
     ('"disk_space"', '"disk-space"', "the closest is 'disk_space'"),
