@@ -3,6 +3,7 @@
 import importlib
 import sys
 
+from nanny_ops.cli.closed_pipe import quiet_end
 from nanny_ops.cli.missing_extra import advice
 
 
@@ -30,4 +31,5 @@ def _run(program: str, module: str, extra: str) -> None:
     except ModuleNotFoundError as error:
         sys.stderr.write(f"{program}: This {advice(error, extra)}\n")
         sys.exit(2)
-    sys.exit(main())
+    with quiet_end():
+        sys.exit(main())

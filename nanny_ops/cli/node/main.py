@@ -44,6 +44,7 @@ from nanny_ops.agent.settings import (
 )
 from nanny_ops.agent.static_token import FixedToken
 from nanny_ops.agent.trust import pin
+from nanny_ops.cli.closed_pipe import quiet_end
 from nanny_ops.cli.node.helper import pin_helper_keys
 from nanny_ops.cli.node.join.options import add_options
 from nanny_ops.cli.node.plain_output import plain_output
@@ -150,7 +151,7 @@ def _add_own_flags(command: argparse.ArgumentParser, name: str) -> None:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
-    with plain_output():
+    with quiet_end(), plain_output():  # the agent's package starts this without ``launch``
         return _exit_code_of(sys.argv[1:] if argv is None else list(argv))
 
 
@@ -166,6 +167,8 @@ def _exit_code_of(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         print("nanny-agent: interrupted", file=sys.stderr)
         return INTERRUPTED
+    except BrokenPipeError:  # the reader of its output has left; connections raise named errors
+        return FAILED
     except OSError as error:  # a folder that cannot be read, a disk that is full
         print(f"nanny-agent: {error.filename or 'system'}: {error.strerror or error}.", file=sys.stderr)
         return FAILED

@@ -279,6 +279,8 @@ def main() -> None:
         message = with_option_names(error.message, error.details, sys.argv[1:], typer.main.get_command(app))
         sys.stderr.write(f"nanny-ops: {message}{advice(error)}\n")
         sys.exit(exit_code(error, OPERATOR))
+    except BrokenPipeError:  # the reader of its output has left
+        sys.exit(1)
     except OSError as error:  # a folder that cannot be made, a disk that is full
         sys.stderr.write(f"nanny-ops: {error.filename or 'system'}: {error.strerror or error}.\n")
         sys.exit(1)

@@ -144,6 +144,9 @@ def pick(known: list[dict[str, Any]], name: str, names: Sequence[str], item: str
             advice = f"give its id ('nanny-ops {item} list --json')"
             if "vmid" in names and len(vmids) == len(found):
                 advice = f"give its number: {' or '.join(map(str, vmids))}"
+            elif "vmid" in names:  # a node advises commands with a VMID, and knows of no other cluster
+                choices = [f"{row['id']} for {row.get('name')} on {row.get('node')}" for row in found]
+                advice = f"give a unique name, or its id: {', or '.join(choices)}"
             raise Conflict(f"There are {len(found)} with the {key} '{name}'; {advice}.")
         if found:
             return found[0]

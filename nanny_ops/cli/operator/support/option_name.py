@@ -29,9 +29,10 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
     """
     field = str(details.get("field", ""))
     begins = bool(field) and message.startswith(f"{field}: ")
-    if not begins and not FIELD.search(message):
+    if not begins and not message.startswith("--") and not FIELD.search(message):
         return message
-    known = names(_find_command(command, words))
+    known = names(_find_command(command, words), words)
+    message = re.sub(r"^--[a-z-]+", lambda found: known.get(found[0], found[0]), message)
     if begins and (option := _option(field, words, known)):
         last, given = field.rpartition(".")[2], _values(words, option)
         value = f" '{given[int(last)]}'" if last.isdecimal() and int(last) < len(given) else ""
@@ -42,12 +43,13 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
 def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:
     """Return the option for a field, preferring one that was typed; empty where the command has none."""
     fitting = [known[candidate] for candidate in candidates(field) if candidate in known]
-    typed = [
-        parameter
-        for parameter in fitting
-        if any(word == parameter or word.startswith(f"{parameter}=") for word in words)
-    ]
-    return next(iter(typed or fitting), "")
+    return _typed(fitting, words) or next(iter(fitting), "")
+
+
+def _typed(options: Sequence[str], words: Sequence[str]) -> str:
+    """Return the first of some options that a command line has; empty if it has none."""
+    given = {word.partition("=")[0] for word in words}
+    return next((option for option in options if option in given), "")
 
 
 def candidates(field: str) -> Iterator[str]:
@@ -67,7 +69,7 @@ def candidates(field: str) -> Iterator[str]:
         yield from OPTION_ALIASES.get(parts[0], ())
 
 
-def names(command: Any) -> dict[str, str]:
+def names(command: Any, words: Sequence[str] = ()) -> dict[str, str]:
     """Return the lookup names of a command's options and arguments, each with its spelling on the command line."""
     found: dict[str, str] = {}
     for parameter in getattr(command, "params", ()):
@@ -75,7 +77,7 @@ def names(command: Any) -> dict[str, str]:
             shown = (parameter.metavar or parameter.name).upper().rstrip(".")
             found |= {shown: shown, str(parameter.name).upper(): shown}
         else:
-            found |= {name: name for name in parameter.opts}
+            found |= {name: _typed(parameter.opts, words) or name for name in parameter.opts}
     return found
 
 

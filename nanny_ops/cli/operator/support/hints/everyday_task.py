@@ -52,6 +52,7 @@ _PREVIEW = {
 _PENDING = {"see the pending updates": "updates", "check one guest, and change nothing": "patch GUEST --dry-run"}
 _MOVE = {
     "skip the next run, for all its guests": "schedule skip SCHEDULE",
+    "leave out one date": "window change WINDOW --blackout 2027-01-31",
     "pause all runs until a date": "schedule pause SCHEDULE --until 2027-01-31",
     "move all runs to another time": "schedule change SCHEDULE sun 04:00",
 }

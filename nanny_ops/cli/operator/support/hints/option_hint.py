@@ -37,6 +37,7 @@ _FOR_LATER = (
     "To patch it once at a later time: 'nanny-ops window add once --at 2027-01-31T02:00 --duration 4h', and then "
     "'nanny-ops rollout start --careful --name GUEST --window once'."
 )
+_DAY = r"\d{4}-\d\d-\d\d"
 #: An argument too many, and any unknown option that resembles none.
 ARGUMENT, ANY_OPTION = "ARGUMENT", "--*"
 #: By command: what people try with it, and what to type instead.
@@ -121,7 +122,7 @@ def _advice(ctx: Any, word: str) -> str:
 
 
 def _for_option(ctx: Any, name: str, options: dict[str, Any], words: Sequence[str]) -> str:
-    if advice := _advice(ctx, name):
+    if advice := _advice(ctx, name) or _for_skipped_day(ctx, words):
         return advice
     root = ctx.find_root()
     if name == "--version" and len(words) == 1:
@@ -142,6 +143,18 @@ def _for_option(ctx: Any, name: str, options: dict[str, Any], words: Sequence[st
     if advice := _advice(ctx, ANY_OPTION):
         return advice
     return _listed(ctx) + _examples(ctx, words)
+
+
+def _for_skipped_day(ctx: Any, words: Sequence[str]) -> str:
+    """Return how to leave out the days that were given to ``schedule skip``; empty for any other line."""
+    days = re.findall(rf"{_DAY}(?:\.\.{_DAY})?", " ".join(words))
+    if path_of(ctx) != ["schedule", "skip"] or not days or any(word.startswith("--until") for word in words):
+        return ""
+    command = quoted("window", "change", "WINDOW", *(word for day in days for word in ("--blackout", day)))
+    return (
+        f"It skips only the next run. To leave out a date, add a blackout: {command}. "
+        "A schedule's own window has its name; 'nanny-ops window list' shows all."
+    )
 
 
 def _about(name: str, option: Any) -> str:
@@ -169,6 +182,8 @@ def _for_argument(ctx: Any, line: TypedLine, words: Sequence[str], missing: Sequ
     extra = _extra(ctx, line)
     if "://" in extra[0] and "--url-file" in options:
         return _BY_URL
+    if advice := _for_skipped_day(ctx, extra):
+        return advice
     task = everyday_task.beyond(path_of(ctx), line.arguments)
     if task is None and (advice := _advice(ctx, ARGUMENT)):
         return advice
