@@ -144,7 +144,8 @@ class Forecast:
             return Outlook("none", "", [])
         rules = self._policy(agent)
         token = (rules and rules.job_token) or UNREPORTED
-        shield = self._with_obstacle(machine, agent, self._shield(machine, agent, token))
+        guest = self._guest(machine)
+        shield = self._with_obstacle(machine, guest, agent, self._shield(machine, guest, agent, token))
         kinds = [*self._work.kinds, *(["prune"] if shield.kind == "snapshot" else [])]
         of_node = [
             *self._of_token(machine, token, shield),
@@ -159,7 +160,7 @@ class Forecast:
             [
                 *of_node,
                 *shield.remarks,
-                *self._of_pending_changes(machine, shield),
+                *self._of_pending_changes(guest, shield),
                 *self._of_updates(machine, agent),
                 *self._misspelt,
             ],
@@ -173,14 +174,17 @@ class Forecast:
             return ""
         return script_support.obstacle(machine.agent, scripts.named(self._tx, script_id, [self._team_id]), feature)
 
-    def _of_pending_changes(self, machine: Candidate, shield: Shield) -> Iterator[str]:
+    def _guest(self, machine: Candidate) -> proxmox_store.Guest | None:
+        """Return a guest with its configuration, unless the work changes nothing."""
+        if machine.guest is None or (self._work.terms.mode == "dry-run" and "reboot" not in self._work.kinds):
+            return None
+        return proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
+
+    def _of_pending_changes(self, guest: proxmox_store.Guest | None, shield: Shield) -> Iterator[str]:
         effects = ["a reboot applies them"] if "reboot" in self._work.kinds else []
         if shield.kind == "snapshot":
             effects.append("a rollback discards them")
-        if machine.guest is None or not effects:
-            return
-        guest = proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
-        if guest and (changes := guest.body.get("pending_changes")):
+        if effects and guest and (changes := guest.body.get("pending_changes")):
             yield f"It has pending changes in Proxmox VE ({pending_changes.listed(changes)}); {', and '.join(effects)}."
 
     def _of_pinned_script(self, machine: Candidate, agent: Agent) -> Iterator[str]:
@@ -208,7 +212,7 @@ class Forecast:
             yield from updater.warnings(self._tx, agent, machine.place)
         yield from self._rolled_back.get((agent.id, machine.target), ())
 
-    def _shield(self, machine: Candidate, agent: Agent, token: JobToken) -> Shield:
+    def _shield(self, machine: Candidate, guest: proxmox_store.Guest | None, agent: Agent, token: JobToken) -> Shield:
         terms, summary = self._work.terms, machine.guest
         if terms.mode == "dry-run":
             return Shield()
@@ -218,7 +222,6 @@ class Forecast:
             return Shield(remarks=remarks)
         if summary is None:
             return Shield(gap="A host has no snapshot or backup.")
-        guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
         setting = GuestSetting(
             summary.vmid, guest.body if guest else {}, storages, token, falls_back, self._bind_snapshots(agent)
@@ -229,15 +232,16 @@ class Forecast:
             remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)
         return replace(shield, remarks=[*shield.remarks, *remarks])
 
-    def _with_obstacle(self, machine: Candidate, agent: Agent, shield: Shield) -> Shield:
+    def _with_obstacle(
+        self, machine: Candidate, guest: proxmox_store.Guest | None, agent: Agent, shield: Shield
+    ) -> Shield:
         """Return the protection of a guest together with the reason for which its job will refuse it, if any."""
-        terms, summary = self._work.terms, machine.guest
-        if summary is None or terms.mode == "dry-run":
+        terms = self._work.terms
+        if guest is None or terms.mode == "dry-run":
             return shield
-        guest = proxmox_store.known_guest(self._tx, summary.scope, summary.vmid)
-        storages = self._storages_of(summary.scope).get(machine.node, {})
+        storages = self._storages_of(guest.scope).get(machine.node, {})
         is_allowed = bool(self._bind_snapshots(agent))
-        obstacle = forecast_room.obstacle(self._tx, terms, guest, storages, bind_snapshots=is_allowed) if guest else ""
+        obstacle = forecast_room.obstacle(self._tx, terms, guest, storages, bind_snapshots=is_allowed)
         if not obstacle:
             return shield
         if not supports(agent, WAY_BACK_CHECK):

@@ -161,15 +161,15 @@ def _decisive(record: SearchRecord, rounds: tuple[TargetOrders, ...]) -> Try:
 
 def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     record, own = progress.record_of(target), progress.history(run, target)
-    reports = [verification.report_of(run, one.order_id) for one in record.tries]
-    refused = {(one.name, one.version) for report in reports for one in report.failed_packages()}
+    reports = {one.order_id: verification.report_of(run, one.order_id) for one in record.tries}
+    refused = {(one.name, one.version) for report in reports.values() for one in report.failed_packages()}
     patches = order_store.get_many(run.tx, [one.order_id for one in record.tries]).values()
     tried = {(one.name, one.version) for patch in patches for one in failure_history.tried(run.tx, patch)}
     versions = [*own.search.blamed, *own.search.pool]
     if record.tries[0].result != "passed":  # what earlier runs have held has no part in this failure
         versions = [version for version in versions if version in tried]
     held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
-    snapshot = verification.report_of(run, record.kept[0].order_id).snapshot_name() if record.kept else ""
+    snapshot = reports[record.kept[0].order_id].snapshot_name() if record.kept else ""
     return progress.with_record(target, replace(record, stop=stop, detail=detail, held=held, snapshot=snapshot or ""))
 
 

@@ -72,8 +72,7 @@ def _projects(target: Target, found: Found, compose_version: str) -> list[Projec
     members = {key: Files(key[0], groups[key]) for key in sorted(groups)}
     if compose_version:
         wholes = [whole for (_name, manager), whole in members.items() if not manager]
-        parts = (part for whole in wholes for part in _parts(target, whole, found))
-        found.files = [part for part in parts if part.running]
+        found.files = [part for part in _parts(target, wholes, found) if part.running]
         examine(target, [part for part in found.files if not part.why], compose_version)
     obstacles = {part.name: (part.why, part.reason) for part in found.files if part.why}
     (table,) = run_queries(target, [mounts.query(item for item in found.containers if item.is_running)])
@@ -90,17 +89,14 @@ def _projects(target: Target, found: Found, compose_version: str) -> list[Projec
     return projects
 
 
-def _parts(target: Target, whole: Files, found: Found) -> list[Files]:
-    """Divide the containers of a project by their files, which are in the guest or in its Portainer."""
-    stack = [item for item in whole.containers if portainer.has_started(item)]
-    parts = split(whole.name, [item for item in whole.containers if item not in stack])
-    if stack:
-        try:
-            parts += portainer.files_of(target, whole.name, stack, found.containers)
-        except MachineError as error:
-            parts.append(Files(whole.name, stack))
-            parts[-1].leave("portainer", error.message)
-    return parts
+def _parts(target: Target, wholes: list[Files], found: Found) -> list[Files]:
+    """Divide the containers of projects by their files, which are in the guest or in its Portainer."""
+    parts, stacks = list[Files](), list[Files]()
+    for whole in wholes:
+        parts += split(whole.name, [item for item in whole.containers if not portainer.has_started(item)])
+        if started := [item for item in whole.containers if portainer.has_started(item)]:
+            stacks.append(Files(whole.name, started))
+    return sorted([*parts, *portainer.files_of(target, stacks, found.containers)], key=lambda part: part.name)
 
 
 def _without_compose(files: Files) -> tuple[str, str]:

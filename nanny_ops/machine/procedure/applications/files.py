@@ -70,6 +70,13 @@ class Files:
             return "Update the stack in Portainer; the variables that it uses belong in the stack."
         return "Run 'docker compose up -d' there; variables of your shell belong in the file .env."
 
+    @property
+    def advice_to_keep(self) -> str:
+        """Return how the admin keeps a setting that a container has, and its files lack."""
+        if self.portainer_view:
+            return "Put that into the stack, and redeploy the stack in Portainer."
+        return "Put that into the files or .env, and run 'docker compose up -d --force-recreate' there."
+
     def of(self, services: Collection[str]) -> list[Container]:
         """Return the containers of some services."""
         return [item for item in self.containers if item.service in services]

@@ -52,17 +52,11 @@ def plan(target: Target, files: Files, services: Collection[str], updated: Colle
             raise MachineError(f"{one.name.lstrip('/')} must be recreated too, and a pull has removed its image.")
         if lost := settings.against_files(one, files.config, service):
             difference = f"{one.name.lstrip('/')} differs from its files in {first_of(lost, 3)}."
-            raise MachineError(f"{difference} {_advice(files)}")
+            raise MachineError(f"{difference} {files.advice_to_keep}")
     _check_copied_files(target, files, pairs)
     _check_foreground(target, files)
     after = [call for service, one in pairs for call in _by_hand(files.config, service, one)]
     return Kept([["proxies", *_proxies(files, pairs)]], after)
-
-
-def _advice(files: Files) -> str:
-    if files.portainer_view:
-        return "Put that into the stack, and redeploy the stack in Portainer."
-    return "Put that into the files or .env, and run 'docker compose up -d --force-recreate' there."
 
 
 def _by_hand(config: Config, service: str, item: Inspected) -> Iterator[list[str]]:
@@ -101,7 +95,7 @@ def _proxies(files: Files, pairs: Sequence[tuple[str, Inspected]]) -> Iterator[s
                 seen[value] = item.name.lstrip("/"), (added or free)[0]
         if len(seen) > 1:
             names = " and ".join(sorted(name for name, _variable in seen.values())[:2])
-            raise MachineError(f"{names} were started with different values of {variables[0]}. {_advice(files)}")
+            raise MachineError(f"{names} were started with different values of {variables[0]}. {files.advice_to_keep}")
         if any(seen):
             yield from (key, *next(iter(seen.values())))
 
@@ -134,7 +128,7 @@ def _check_copied_files(target: Target, files: Files, pairs: Sequence[tuple[str,
     for (item, path, source), result in zip(copied, run_queries(target, queries), strict=True):
         content = values.get(source["environment"], "") if source.get("environment") else source["content"]
         if not result.output.startswith(hashlib.sha256(content.encode()).hexdigest()):
-            raise MachineError(f"{item.name.lstrip('/')} would get another file {path}. {_advice(files)}")
+            raise MachineError(f"{item.name.lstrip('/')} would get another file {path}. {files.advice_to_keep}")
 
 
 def _values(target: Target, files: Files, variables: Collection[str]) -> Mapping[str, str]:

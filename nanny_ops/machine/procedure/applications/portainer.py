@@ -9,11 +9,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path, PurePosixPath
 
-from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.applications import docker
 from nanny_ops.machine.procedure.applications.docker import Container
 from nanny_ops.machine.procedure.applications.files import Files, split
-from nanny_ops.machine.procedure.target_query import run_queries
+from nanny_ops.machine.procedure.target_query import MAX_OUTPUT, Query, QueryResult, run_queries
 from nanny_ops.machine.targets.target import STANDARD_PATH, Target
 from nanny_ops.patch_scripts.assembled import compact
 
@@ -33,32 +32,41 @@ def has_started(container: Container) -> bool:
     return any(_STACK_FOLDER.match(path) for path in (container.directory, container.files))
 
 
-def files_of(target: Target, name: str, stack: Sequence[Container], everything: Sequence[Container]) -> list[Files]:
-    """Return the files that have started the containers of a stack. Raises MachineError if they are out of reach."""
-    view = _view(_server(everything))
-    candidates = sorted({path for item in stack for path in (*_compose_files(item), *_variable_files(item))})
-    (result,) = run_queries(target, [docker.with_errors([*view, "sh", "-c", _EXISTING, "sh", *candidates], 64 * 1024)])
+def files_of(target: Target, stacks: Sequence[Files], everything: Sequence[Container]) -> list[Files]:
+    """Divide stacks by the files that have started their containers; one whose files are out of reach is left."""
+    servers = [item for item in everything if item.portainer_server]
+    if not (stacks and servers):
+        return [_left(stack, "Its files are in a Portainer that is not in this guest.") for stack in stacks]
+    view = _view(max(servers, key=lambda item: item.is_running))  # and not a stopped predecessor
+    results = run_queries(target, [_existing_files(stack, view) for stack in stacks])
+    return [part for stack, result in zip(stacks, results, strict=True) for part in _parts(stack, view, result)]
+
+
+def _existing_files(stack: Files, view: list[str]) -> Query:
+    paths = {path for item in stack.containers for path in (*_compose_files(item), *_variable_files(item))}
+    size = sum(len(path.encode()) + 1 for path in paths) + MAX_OUTPUT  # the smaller, the more fit into one call
+    return docker.with_errors([*view, "sh", "-c", _EXISTING, "sh", *sorted(paths)], size)
+
+
+def _parts(stack: Files, view: list[str], result: QueryResult) -> list[Files]:
     if result.code != 0 or not result.complete:
-        raise MachineError(f"Portainer's files cannot be read: {docker.failure(result)}")
+        return [_left(stack, f"Portainer's files cannot be read: {docker.failure(result)}")]
     existing = set(result.output.splitlines())
-    located = [_located(item, existing) for item in stack]
+    located = [_located(item, existing) for item in stack.containers]
     known = next((item for item in located if item.files), None)
     if known is None:
-        raise MachineError("The Portainer in this guest has no files of this stack.")
+        return [_left(stack, "The Portainer in this guest has no files of this stack.")]
     # A container that an edit did not change still names the folder of an earlier version, which may be gone.
     containers = [
         item if item.files else replace(item, directory=known.directory, files=known.files, env_files=known.env_files)
         for item in located
     ]
-    return [replace(files, portainer_view=view) for files in split(name, containers)]
+    return [replace(files, portainer_view=view) for files in split(stack.name, containers)]
 
 
-def _server(containers: Sequence[Container]) -> Container:
-    """Return Portainer's own container; one that runs goes before a stopped predecessor. Raises MachineError."""
-    servers = [item for item in containers if item.portainer_server]
-    if not servers:
-        raise MachineError("Its files are in a Portainer that is not in this guest.")
-    return max(servers, key=lambda item: item.is_running)
+def _left(stack: Files, reason: str) -> Files:
+    stack.leave("portainer", reason)
+    return stack
 
 
 def _view(server: Container) -> list[str]:
