@@ -76,6 +76,8 @@ class PackageException:
     applies_to: str = ""
     #: Whether a later run tries the suspect again by itself, to narrow down the cause.
     on_trial: bool = False
+    #: Of an application whose new releases cannot be looked up: from when a run tries its updater again.
+    retry_at: str | None = None
     #: The command that ends it; empty once it has ended.
     release_command: str = ""
 
@@ -89,6 +91,8 @@ class PackageException:
         """Return what ends it apart from a date, as words that follow "until"."""
         if not self.version:
             return "it is released"
+        if self.retry_at and not self.on_trial:
+            return f"a run after {self.retry_at[:10]} tries it"
         return "a later run tries it" if self.on_trial else "there is a newer version"
 
 

@@ -221,6 +221,8 @@ class PlannedTarget:
     suspects: list[PlannedPackage] = field(default_factory=list)
     #: Why it may fail for a reason that is known already; it is no canary then.
     doubt: str = ""
+    #: Whether the only doubt is a failure whose proven cause is held back. That is worth no warning.
+    is_cause_held: bool = False
     #: Whether an earlier patch has left it in need of repair.
     needs_repair: bool = False
     #: Whether it is left out for its ``doubt``, unless that has ended by its turn.
@@ -330,7 +332,8 @@ class RolloutPlan:
             unknown = target.packages is None and self.request.policy.mode == "apply" and not brief
             gap = "" if brief and self.request.policy.protect == "none" else target.protection_gap
             unseen = "No dry run is known, so all pending updates are installed." if unknown else ""
-            for text in filter(None, (gap, target.warning, target.doubt, unseen)):
+            doubt = "" if target.is_cause_held else target.doubt
+            for text in filter(None, (gap, target.warning, doubt, unseen)):
                 targets.setdefault(text, []).append(target.name)
         return targets
 

@@ -60,6 +60,13 @@ class ScheduleRun:
     result: str
     #: What else the verdicts of its targets say, such as ``1 waiting for a reboot``.
     remarks: list[str] = field(default_factory=list)
+    #: Of a ``partial`` run: all that has not gone well, such as ``2 rolled back``.
+    troubles: list[str] = field(default_factory=list)
+
+    @property
+    def in_words(self) -> str:
+        """Return the result for people, to whom ``partial`` says too little."""
+        return ", ".join(self.troubles) or self.summary
 
     @property
     def summary(self) -> str:

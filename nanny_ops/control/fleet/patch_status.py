@@ -116,9 +116,11 @@ class Assessment(NamedTuple):
     @property
     def state(self) -> UpkeepState:
         """Return its state by packages, images and applications; those that nobody has asked for do not count."""
-        if self.package_state == "up_to_date" and any(item.state == "pending" for item in self.applications):
+        if self.package_state == "up_to_date" and any(item.is_outdated for item in self.applications):
             return "pending"
-        if self.package_state == "up_to_date" and not all(item.is_understood for item in self.applications):
+        if self.package_state == "up_to_date" and any(
+            item.fault and item.may_have_update for item in self.applications
+        ):
             return "pending" if self.images and self.images.pending else "unknown"
         if self.package_state != "up_to_date" or (images := self.images) is None:
             return self.package_state
@@ -212,7 +214,7 @@ def of_guests(tx: Tx, guests: Sequence[proxmox_store.Guest], now: datetime) -> d
 
 def _of_guest(found: Assessment) -> dict[str, Any]:
     beside: dict[str, Any] = {} if found.images is None else {"images_pending": found.images.pending}
-    if old := [item.name for item in found.applications if item.state == "pending"]:
+    if old := [item.name for item in found.applications if item.is_outdated]:
         beside["applications_pending"] = old
     if found.kept_by:
         beside["kept_by"] = found.kept_by
@@ -299,7 +301,7 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if kept.looked_at is not None and state != "unknown" and (is_silent_now or unknown):
         caveat = SILENT.format(scanner.hostname) if scanner is not None and is_silent_now else UNREPORTED
         state, reason = "unknown", f"{caveat} {reason}".strip()
-    reason = " ".join([reason, *(item.reason for item in kept.application_statuses if not item.is_understood)]).strip()
+    reason = " ".join([reason, *(item.fault for item in kept.application_statuses if item.fault)]).strip()
     if exclusion is not None:
         reason = f"It {exclusion.describe()}. {reason}".strip()
     has_old_qemu = old_qemu.runs(known.tx, kept)

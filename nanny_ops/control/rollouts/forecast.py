@@ -1,6 +1,7 @@
 """What a rollout is expected to do to each target, and when it is expected to end."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from heapq import heappop, heappush
 from typing import Literal
@@ -39,6 +40,8 @@ Entry = tuple[Target, PlannedTarget]
 FEW_PACKAGES = 20
 #: Characters of an earlier failure that a plan repeats.
 MAX_TROUBLE = 300
+#: Such a target is still no canary: it tests no held package, and a newer version may be out by its turn.
+CAUSE_HELD = "The cause of its last failure is held back."
 
 
 class Planner:
@@ -113,6 +116,8 @@ class Planner:
             serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
             uses=[server.name for server in map(self.fleet.find, self.fleet.dependencies.servers(place)) if server],
         )
+        if policy.mode == "apply" and not planned.doubt and self._suspects.holds_proven_cause(place):
+            planned = replace(planned, doubt=CAUSE_HELD, is_cause_held=True)
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
         ), planned
@@ -135,7 +140,7 @@ class Planner:
             return f"{refusal} It is left out unless a check shows {'it' if own.damage else 'that member'} healthy."
         if doubt := self._gate.doubt(machine):
             return doubt
-        if own.search.blamed or own.search.pool:
+        if (own.search.blamed or own.search.pool) and not self._suspects.holds_proven_cause(machine.place):
             return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
         if own.released:
             released = held_versions.describe(own.released)

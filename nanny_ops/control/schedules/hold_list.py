@@ -148,6 +148,7 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         held_by="nanny-ops",
         applies_to=join_names(sorted(target.name for target in targets)) or "the other targets",
         on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
+        retry_at=stamp(min(suspect.retries)) if suspect.retries else None,
         release_command=_command(suspect.id),
     )
 

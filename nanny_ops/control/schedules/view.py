@@ -90,7 +90,7 @@ def _guest_names(tx: Tx, schedule: schedule_store.Schedule) -> dict[str, str]:
 
 
 def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:
-    result, remarks = work.result(tx, run)
+    result, remarks, troubles = work.result(tx, run)
     return ScheduleRun(
         id=run.id,
         schedule_id=run.schedule_id,
@@ -101,5 +101,6 @@ def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:
         reason=run.reason,
         result=result,
         remarks=remarks,
+        troubles=troubles,
         **work.order_ids(run),
     )

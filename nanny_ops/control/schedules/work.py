@@ -153,8 +153,8 @@ def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
     return bool(offline_schedule_store.open_orders(tx, run))
 
 
-def result(tx: Tx, run: Run) -> tuple[str, list[str]]:
-    """Return the result of a run's work with counts of the orders that agents held, and further remarks on its targets.
+def result(tx: Tx, run: Run) -> tuple[str, list[str], list[str]]:
+    """Return the result of a run's work with counts of the orders that agents held, its remarks, and its troubles.
 
     Programs compare the result with ``ok``, so it names only the targets that are down or unprotected.
     """
@@ -163,7 +163,7 @@ def result(tx: Tx, run: Run) -> tuple[str, list[str]]:
     words = [] if order is None else [order.outcome or _state(tx, order)]
     words += [f"{number} {outcome}" for outcome, number in counts.items()]
     if order is None:
-        return ", ".join(words), []
+        return ", ".join(words), [], []
     if order.kind == "rollout":
         found = rollout_verdict.of_troubled(tx, order.id)
     else:
@@ -173,7 +173,8 @@ def result(tx: Tx, run: Run) -> tuple[str, list[str]]:
         for one in found
     )
     others = [text for text in verdicts.remarks(found, outcomes=order.outcome == "ok") if text not in grave]
-    return ", ".join(words + grave), others
+    troubles = verdicts.remarks(found, outcomes=True) if order.outcome == "partial" and not counts else []
+    return ", ".join(words + grave), others, troubles
 
 
 def order_ids(run: Run) -> dict[str, str]:

@@ -12,7 +12,7 @@ from nanny_ops.control.updaters.code_host import Answer
 from nanny_ops.control.updaters.community_script import plain_version
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH, stamp
-from nanny_ops.protocol.updater import COMMUNITY, FOLDER, TROUBLE, Updater, UpdaterResult, is_same_version
+from nanny_ops.protocol.updater import COMMUNITY, FOLDER, TROUBLE, Updater, UpdaterResult, as_package, is_same_version
 from nanny_ops.protocol.views.updater import ApplicationStatus
 
 #: The time after which a code host is asked again.
@@ -35,6 +35,9 @@ class Application:
     #: The lasting obstacle that a patch has reported, and the newest version that was known then.
     told: UpdaterResult | None = None
     told_of: str = ""
+    #: The last release that its updater has installed, and the version before that.
+    tried: str = ""
+    tried_from: str = ""
 
     @property
     def has_work(self) -> bool:
@@ -59,7 +62,7 @@ class Application:
     def answered(self, answer: Answer | None, now: datetime) -> "Application":
         """Return it with a new answer of the code host."""
         status = _status(self.updater, answer, self.status, now)
-        return _with_obstacle(replace(self, answer=answer, answered_at=now, status=status))
+        return _with_rollback(_with_obstacle(replace(self, answer=answer, answered_at=now, status=status)))
 
 
 def of(status: Upkeep | None) -> list[Application]:
@@ -74,13 +77,18 @@ def to_stored(applications: Sequence[Application]) -> list[dict[str, Any]] | Non
 
 
 def remember(status: Upkeep, report: PatchReport, now: datetime) -> Upkeep:
-    """Return a patch status with the applications of a report; one that has not looked changes nothing."""
-    if report.updaters is None:
+    """Return a patch status with the applications of a report; one that has not looked keeps the known ones."""
+    if report.updaters is None and not report.updater_results:
         return status
+    found = of(status) if report.updaters is None else _listed(status, report, now)
+    return replace(status, applications=to_stored([_with_rollback(_with_try(item, report)) for item in found]))
+
+
+def _listed(status: Upkeep, report: PatchReport, now: datetime) -> list[Application]:
     earlier = {(item.updater.name, item.updater.kind): item for item in of(status)}
     moved = {result.name for result in report.updater_results if not result.why and not report.rolled_back}
     found = []
-    for updater in report.updaters:
+    for updater in report.updaters or ():
         old = earlier.get((updater.name, updater.kind))
         # An updater may have installed a release that is newer than the last answer.
         if old is None or (updater.name in moved and _status(updater, old.answer, None, now).state == "pending"):
@@ -89,8 +97,25 @@ def remember(status: Upkeep, report: PatchReport, now: datetime) -> Upkeep:
             found.append(replace(old, updater=updater, status=_status(updater, old.answer, old.status, now)))
     # The report of a rollback is about the failure, so an obstacle does not count as told by it.
     results = {} if report.rolled_back else {result.name: result for result in report.updater_results}
-    found = [_with_obstacle(_after_turn(item, results.get(item.updater.name))) for item in found]
-    return replace(status, applications=to_stored(found))
+    return [_with_obstacle(_after_turn(item, results.get(item.updater.name))) for item in found]
+
+
+def _with_try(item: Application, report: PatchReport) -> Application:
+    """Remember the release that the updater has installed in a patch."""
+    result = next((one for one in report.updater_results if one.name == item.updater.name and one.has_run), None)
+    if result is None:
+        return item
+    if result.version not in ("", result.old_version):
+        return replace(item, tried=result.version, tried_from=result.old_version)
+    if report.rolled_back and any(one.name == as_package(result.name) for one in report.suspects):
+        return replace(item, tried="an update", tried_from=result.old_version)
+    return item if report.rolled_back or result.why in TROUBLE else replace(item, tried="", tried_from="")
+
+
+def _with_rollback(item: Application) -> Application:
+    """Show a release that the guest has lost again. It need not be the newest, so the state stays."""
+    is_undone = item.status.state in ("unknown", "unchecked") and item.updater.version == item.tried_from
+    return replace(item, status=replace(item.status, rolled_back=item.tried if is_undone else ""))
 
 
 def _after_turn(item: Application, result: UpdaterResult | None) -> Application:
@@ -118,7 +143,7 @@ def _status(
     found = ApplicationStatus(name=updater.name, kind=updater.kind, state="unknown", version=updater.version)
     found = _of_community(found, updater, answer) if updater.kind == COMMUNITY else _of_own(found, updater)
     if updater.problem:
-        found = replace(found, reason=updater.problem)
+        found = replace(found, reason=updater.problem, is_faulty=True)
     if found.state != "pending":
         return found
     if before is not None and before.newest == found.newest and before.first_seen_at:

@@ -329,6 +329,7 @@ def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
 
 
 def _doubts(targets: Sequence[PlannedTarget]) -> Iterator[str]:
+    targets = [target for target in targets if not target.is_cause_held]
     shared = Counter(target.doubt for target in targets)
     # A doubt is a sentence on one target.
     words = {doubt: f"For each: {doubt}" if number > 1 else doubt for doubt, number in shared.items()}

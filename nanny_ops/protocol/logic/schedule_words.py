@@ -117,10 +117,22 @@ def differences(old: Schedule, new: Schedule) -> list[str]:
     before = {"name": old.name, "time": time(old), **settings(old)}
     after = {"name": new.name, "time": time(new), **settings(new)}
     return [
-        f"{label.capitalize()}: {words or 'not set'} (was: {before[label] or 'not set'})."
+        f"{label.capitalize()}: {_difference(before[label], words)}."
         for label, words in after.items()
         if words != before[label]
     ]
+
+
+def _difference(before: str, after: str) -> str:
+    """Return the new and the old words of a setting, without the clauses that both have."""
+    old, new = before.split("; "), after.split("; ")
+    added = "; ".join(clause for clause in new if clause not in old)
+    removed = "; ".join(clause for clause in old if clause not in new)
+    if not (before and after and (added or removed)):
+        return f"{after or 'not set'} (was: {before or 'not set'})"
+    if added and removed:
+        return f"{added} (was: {removed})"
+    return f"{added} (added)" if added else f'"{removed}" no longer applies'
 
 
 def _numbers(select: Select, names: Mapping[str, str]) -> list[str]:

@@ -26,6 +26,20 @@ class ApplicationStatus:
     reason: str = ""
     #: The result of its updater, such as ``refused``, if patches cannot update it; ``reason`` has the details.
     obstacle: str = ""
+    #: Whether its updater or its version program is faulty; ``reason`` says how.
+    is_faulty: bool = False
+    #: While the newest version is unknown: the release that its updater had installed before a rollback.
+    rolled_back: str = ""
+
+    @property
+    def is_outdated(self) -> bool:
+        """Return whether a newer release is known to exist."""
+        return self.state == "pending" or bool(self.rolled_back)
+
+    @property
+    def fault(self) -> str:
+        """Return what an admin has to mend in its files; empty if nothing."""
+        return self.reason if self.is_faulty or not self.is_understood else ""
 
     @property
     def is_understood(self) -> bool:
@@ -47,6 +61,8 @@ class ApplicationStatus:
         if not self.is_understood:
             return f"{self.label} (not understood)"
         notes = [f"{self.newest} is out"] if self.state == "pending" else []
+        if self.rolled_back:
+            notes.append(f"{self.rolled_back} was rolled back")
         if self.obstacle:
             notes.append(WHY_NOT_UPDATED.get(self.obstacle, self.obstacle))
         if notes:

@@ -58,9 +58,7 @@ def _last_result(run: ScheduleRun) -> str:
 
 
 def _result(run: ScheduleRun) -> str:
-    if is_partial(run) and not is_piped():
-        return run.summary.replace(Outcome.PARTIAL, "not all succeeded", 1)
-    return run.summary
+    return run.summary if is_piped() else run.in_words
 
 
 def is_partial(run: ScheduleRun) -> bool:

@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
@@ -28,6 +29,8 @@ class HeldSuspect:
     targets: dict[Place, Candidate] = field(default_factory=dict)
     #: The target on which an admin has undone the version. Each such target has a hold of its own.
     undone_on: Place | None = None
+    #: When each guest tries an application again whose new releases cannot be looked up.
+    retries: list[datetime] = field(default_factory=list)
 
     @property
     def id(self) -> str:
@@ -70,6 +73,8 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
             held = found.setdefault((version, held.undone_on), held)
             if version in versions:
                 held.targets[target.place] = target
+                if retry_at := suspects.retry_at(target.place, version):
+                    held.retries.append(retry_at)
     return list(found.values())
 
 

@@ -20,8 +20,11 @@ _CAUSES: dict[Proof, str] = {
 }
 
 
-def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
-    """Return the predicate of a sentence on a version, and the targets that it has or may have broken."""
+def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: bool = False) -> str:
+    """Return the predicate of a sentence on a version, and the targets that it has or may have broken.
+
+    One that ``is_stored`` with an order has to stay true after a try has proven or cleared the suspect.
+    """
     proven = [item for item in broken if version in item.guilty]
     if names := [item.name for item in proven if version not in item.guilty_on_clone]:
         return f"is proven on a clone to have broken {join_names(names)}"
@@ -30,7 +33,8 @@ def charge(version: Version, broken: Sequence[FailureHistory]) -> str:
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
         return f"is proven by tries to have broken {join_names(names)}"
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
-        return f"is suspected of having broken {join_names(names)}"
+        predicate = "was in a failed patch of" if is_stored else "is suspected of having broken"
+        return f"{predicate} {join_names(names)}"
     return f"was rolled back by an admin on {join_names([item.name for item in broken])}"
 
 

@@ -19,7 +19,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.control.patching.updater import UNKNOWN_VERSION, is_retry_due
+from nanny_ops.control.patching.updater import RETRY_AFTER, UNKNOWN_VERSION, is_retry_due, offered
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -65,10 +65,26 @@ class Suspects:
         held = set(own.held) | self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 
-    def charge(self, place: Place, version: Version) -> str:
+    def charge(self, place: Place, version: Version, *, is_stored: bool = False) -> str:
         """Return the predicate of a sentence on why a target leaves a version."""
         own = self.of(place)
-        return held_versions.charge(version, [own] if version in own.held else self.versions[version])
+        broken = [own] if version in own.held else self.versions[version]
+        return held_versions.charge(version, broken, is_stored=is_stored)
+
+    def holds_proven_cause(self, place: Place) -> bool:
+        """Return whether the search of a target has proven each of its suspects, and its next patch leaves them all."""
+        own = self.of(place)
+        if own.search.pool or not own.search.blamed:
+            return False
+        held = {*self.packages(place), *self.applications(place), *self.images(place)}
+        return all(version in held and own.proof_of(version) != "suspected" for version in own.search.blamed)
+
+    def retry_at(self, place: Place, version: Version) -> datetime | None:
+        """Return when a guest runs the updater of a held application again; None if it waits for a newer release."""
+        own = self.of(place)
+        if not is_application(version[0]) or version in own.undone:
+            return None
+        return None if version in offered(patch_status_store.find(self._tx, *place)) else own.broken_at + RETRY_AFTER
 
     def of_broken(self, place: Place) -> list[Version]:
         """Return the versions that all targets leave for one that is still broken."""

@@ -85,12 +85,15 @@ def _of_packages(suspects: Suspects, place: Place, spec: PatchSpec) -> list[Hold
     own = suspects.of(place)
     if spec.repair and own.is_half_installed:  # the guest has that version already, and is to finish with it
         versions = [version for version in versions if version not in own.search.held]
-    return [_as_hold(version, suspects.charge(place, version)) for version in versions]
+    return [_as_hold(version, suspects.charge(place, version, is_stored=True)) for version in versions]
 
 
 def _precautions(tx: Tx, suspects: Suspects, place: Place, spec: PatchSpec, now: datetime) -> list[Hold]:
     """Return holds for what the last check of a target is too old to show; a rollout checks first, and needs none."""
-    holds = [_as_hold(one, suspects.charge(place, one)) for one in suspects.unchecked(place, now - UNCHECKED_FOR)]
+    holds = [
+        _as_hold(one, suspects.charge(place, one, is_stored=True))
+        for one in suspects.unchecked(place, now - UNCHECKED_FOR)
+    ]
     undone = [one for one in undone_patch.presumed(tx, place, now) if not first_match(one[0], spec.include_held)]
     return [*holds, *(_as_hold(one, "was installed before a rollback or restore") for one in undone)]
 

@@ -202,7 +202,7 @@ def _of_page(page: pages.Page, item: Item, before: Look, now: Look) -> Finding |
     how = pages.worsening(item.state, state)
     if pages.has_lost_its_setup(page.url, before, now):
         how = "down"
-        predicate = "now shows the application's setup page, so its data may be lost"
+        predicate = "now shows the application's setup page, as if it had no data"
     elif how:
         predicate = f"gave {pages.describe(item.state)} and now gives {pages.describe(state)}"
     else:

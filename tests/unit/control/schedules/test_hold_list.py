@@ -15,6 +15,7 @@ from sqlalchemy import delete
 from typer.testing import CliRunner, Result
 
 from nanny_ops.cli.operator.patching import hold, patch, patch_now
+from nanny_ops.cli.operator.schedules import schedule as schedule_commands
 from nanny_ops.cli.operator.support import short_id
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.store import audit_store
@@ -26,6 +27,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.search.pool import Pool
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Search
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import NotFound
@@ -68,9 +70,9 @@ def cli(fleet: TestClient, monkeypatch: pytest.MonkeyPatch) -> Cli:
         return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
 
     transport = httpx.MockTransport(answer)
-    for module in (hold, short_id, patch_now):
+    for module in (hold, short_id, patch_now, schedule_commands):
         monkeypatch.setattr(module, "connect", lambda: Client("http://127.0.0.1", transport=transport))
-    apps = {"hold": hold.app, "patch": patch.app}
+    apps = {"hold": hold.app, "patch": patch.app, "schedule": schedule_commands.app}
     return lambda noun, *words, typed="": CliRunner(env={"COLUMNS": "200"}).invoke(apps[noun], words, input=typed)
 
 
@@ -357,3 +359,32 @@ def test_a_word_that_is_no_command_gets_a_hint(cli: Cli, words: list[str], hint:
     done = cli("hold", *words)
     assert done.exit_code == 2, done.output
     assert hint in done.output, done.output
+
+
+def test_lists_tell_a_partial_run_in_the_words_of_its_report(sim: PackagedFleet, console: TestClient, cli: Cli) -> None:
+    sim.schedule()
+    sim.check()
+    sim.run(6 * 3600)
+    assert sim.runs()[-1].result == "partial"
+    listed = cli("schedule", "list", "--wide").stdout
+    for text in (sim.morning_report(), listed, words_of(console.get("/console/schedules"))):
+        assert "1 rolled back" in text
+        assert "partial" not in text
+
+
+def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: PackagedFleet, cli: Cli) -> None:
+    sim.schedule(searches=True)
+    sim.check()
+    sim.run(6 * 3600)
+    sim.run(0)
+    schedule = sim.runs()[-1].schedule_id
+    assert "proven" in cli("hold", "list").stdout
+    last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[-1].order_id
+    spec = sim.database.read_now(lambda tx: order_store.find(tx, last)).request_as(PatchSpec)
+    assert [one.reason for one in spec.held_back] == ["2 was in a failed patch of shop."]
+    preview = cli("schedule", "preview", schedule).output
+    assert "Held back after a failure: cart 2 on shop" in preview
+    assert "In doubt" not in preview
+    sim.publish("cart")
+    sim.check()
+    assert "In doubt: shop." in cli("schedule", "preview", schedule).output

@@ -1,12 +1,15 @@
 """Nights of a guest with harmless packages, and an application whose updater tells no version."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.updater import COMMUNITY, UNKNOWN_KIND, Updater
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import TEAM, Job, SimulatedFleet
@@ -74,3 +77,35 @@ def test_a_guest_whose_update_is_not_understood_is_not_up_to_date(site: Versionl
     site.check()
     row = site.upkeep()["db"]
     assert (row.state, row.why) == ("unknown", "It has a new form.")
+
+
+def test_a_broken_version_program_is_named_in_the_list(site: VersionlessSite) -> None:
+    site.pending = {}
+    site.listed = Updater(name="notes", problem="notes.version has failed: its exit code is 1.")
+    site.check()
+    row = site.upkeep()["db"]
+    assert (row.state, row.why) == ("unknown", site.listed.problem)
+
+
+@pytest.mark.parametrize("tells_version", [True, False])
+def test_a_held_release_is_pending_and_its_hold_names_its_end(
+    sim: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, tells_version: bool
+) -> None:
+    site = Site(sim, "db") if tells_version else VersionlessSite(sim)
+    monkeypatch.setattr(simulated_fleet, "_patch_result", site.result)
+    site.bad, site.status, site.pending = "1.1", 404, {}
+    site.check()
+    assert site.upkeep()["db"].state == "up_to_date"
+    site.patch(after_failure="continue")
+    site.check()
+    row = site.upkeep()["db"]
+    assert row.state == "pending"
+    assert f"{'1.1' if tells_version else 'an update'} was rolled back" in row.applications[0].describe()
+    (hold,) = sim.database.read_now(lambda tx: hold_list.of_target(tx, TEAM, row.guest_id, [], sim.now))
+    assert timedelta(days=12) < parse_stamp(hold.retry_at) - sim.now < timedelta(days=14)
+    assert hold.retry_at[:10] in hold.ends_with
+    site.newest = "1.2"
+    site.wait(2 * WEEK)
+    site.patch(after_failure="continue")
+    site.check()
+    assert site.upkeep()["db"].state == "up_to_date"

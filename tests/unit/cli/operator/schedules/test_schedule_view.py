@@ -17,7 +17,7 @@ from nanny_ops.protocol.schedule import ScheduleRun
 START = "2027-01-02T02:00:00+00:00"
 RUN = ScheduleRun(
     id="occurrence-1", schedule_id="s", trigger="window", start=START, end=START, state="closed", reason="",
-    rollout_id="rollout-1", maintenance_id="", result="partial",
+    rollout_id="rollout-1", maintenance_id="", result="partial", troubles=["2 rolled back"],
 )  # fmt: skip
 REPORT = WorkReport(
     id=RUN.id, team_id="t", name="week", started_at=START, title="week: 2 rolled back, 3 patched", severity="failure",
@@ -45,7 +45,7 @@ def test_a_partial_run_has_the_counts_of_its_report() -> None:
 
 def test_a_partial_run_is_listed_without_its_report_too(client: Any) -> None:
     client.report.side_effect = NotFound("There is no such report.")
-    assert "not all succeeded" in runs("--wide")
+    assert "2 rolled back" in runs("--wide")
 
 
 def test_programs_still_read_partial(client: Any) -> None:

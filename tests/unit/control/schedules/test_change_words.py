@@ -1,0 +1,15 @@
+"""``schedule change`` names only what changes."""
+
+from tests.support.typed_command import said
+from tests.unit.control.patching import test_exclusion
+
+sim = test_exclusion.sim
+
+
+def test_unchanged_clauses_are_left_out(sim):
+    said("schedule add two sun 02:00")
+    changed = said("schedule change two --max-rollbacks 3")
+    assert "at most 3 rollbacks of a guest (was: " in changed
+    assert "at most 8 rollbacks of a guest)." in changed
+    assert '"a lost function is undone" no longer applies.' in said("schedule change two --no-undo-losses")
+    assert "After a failure: a lost function is undone (added)." in said("schedule change two --undo-losses")
