@@ -26,12 +26,13 @@ class Counterpart(NamedTuple):
 
 _GUEST = "search?q={}&to="
 _OF_GUEST, _OF_ORDER, _OF_AGENT = "on the guest's page", "on the order's page", "on the agent's page"
-#: The places of a guest. Advice knows only its VMID, so the search leads there.
+#: The places of a guest. Advice knows only its VMID or name, so the search leads there.
 GUEST_PLACES = {
     "accept-loss": "/console/guests/{}/patch?accept_loss=true",
     "actions": "/console/guests/{}",
     "exclusion": "/console/guests/{}?open=exclusion#exclusion",
     "history": "/console/guests/{}#history",
+    "holds": "/console/guests/{}#holds",
     "patch": "/console/guests/{}/patch",
     "readiness": "/console/release-upgrades/{}",
     "snapshots": "/console/guests/{}#snapshots",
@@ -51,6 +52,7 @@ COUNTERPARTS = (
     Counterpart("guest include {}", "End the exclusion…", _GUEST + "exclusion", "operator", _OF_GUEST),
     Counterpart("guest list", "Guests", "guests"),
     Counterpart("hold (?:list|proposals)", "Holds", "holds"),
+    Counterpart(r"hold add .+ --guest (\d+) --reason TEXT", "Holds", _GUEST + "holds", "operator", _OF_GUEST),
     Counterpart("hold remove .+", "Release…", "holds", "operator", "under Holds"),
     Counterpart("join", "Join a node…", "join", "operator", "under Agents"),
     Counterpart("node patch(?: run)?", "Plan a maintenance…", "new-maintenance", "operator", "under Maintenance"),
@@ -61,8 +63,11 @@ COUNTERPARTS = (
     Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_ORDER),
     Counterpart("patch run --vmid {}", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
     Counterpart("patch show {}", "The order", "orders/{}", place="under Orders"),
-    Counterpart(r"patch (\d+)", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
-    Counterpart(r"patch (\d+) --accept-loss", "Patch as it is…", _GUEST + "accept-loss", "operator", _OF_GUEST),
+    Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
+    # A name may be that of a host, whose loss no page accepts.
+    Counterpart(
+        r"patch (\d+|guest-[0-9a-f-]+) --accept-loss", "Patch as it is…", _GUEST + "accept-loss", "operator", _OF_GUEST
+    ),
     Counterpart("patch NAME --dry-run", "Dry run…", "guests", "operator", _OF_GUEST),
     Counterpart("reboot", "Reboot…", "guests", "operator", _OF_GUEST),
     Counterpart("reboot {}", "Reboot…", _GUEST + "actions", "operator", _OF_GUEST),
@@ -75,6 +80,7 @@ COUNTERPARTS = (
     Counterpart("rollout plan", "The plan", "rollouts", place="on the rollout's page"),
     Counterpart("rollout show {}", "The rollout", "rollouts/{}", place="under Rollouts"),
     Counterpart("schedule add", "Add a schedule…", "new-schedule", "operator", "under Schedules"),
+    Counterpart("schedule change .+ --careful", "Add the careful defaults…", "schedules", "operator", "under Edit"),
     Counterpart("schedule list", "Schedules", "schedules"),
     Counterpart("schedule resume", "Resume…", "schedules", "operator", "under Schedules"),
     Counterpart("schedule resume {}", "Resume…", "schedules/{}", "operator", "under Schedules"),
@@ -99,7 +105,7 @@ _ARGUMENT = r"(?!(?:[A-Z]+|run|list|show|log)(?: |$))([A-Za-z0-9][\w.-]{0,127})"
 _PATTERNS = [(re.compile(item.command.format(_ARGUMENT), re.ASCII), item) for item in COUNTERPARTS]
 _QUOTED = r"(?P<quote>['`])(?P<quoted>nanny-(?:ops|agent) [^'`\n]{1,300})(?P=quote)"
 #: After a colon, up to the next sentence. It takes what a shell's quotes enclose, so no argument passes for a command.
-_BARE = r"""(?<=: )(?P<bare>nanny-ops(?: (?![A-Z][a-z])(?:'[^']*+'?|"'"|[^\s'])++)++)"""
+_BARE = r"""(?<=[:;] )(?P<bare>nanny-ops(?: (?![A-Z][a-z])(?:'[^']*+'?|"'"|[^\s';])++)++)"""
 _COMMAND = re.compile(rf"(?P<verb>\b[Rr]un:? )?(?:{_QUOTED}|{_BARE})")
 _VERBS = {"run ": "choose ", "run: ": "choose ", "Run ": "Choose ", "Run: ": "Choose "}
 

@@ -3,6 +3,7 @@
 import re
 from calendar import day_name
 from collections.abc import Sequence
+from dataclasses import fields, replace
 from datetime import datetime
 from typing import NamedTuple
 
@@ -11,11 +12,13 @@ import msgspec
 from nanny_ops.control.console.display import duration, plural, short, words
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
-from nanny_ops.protocol.logic import careful, probe_text, target_key
+from nanny_ops.protocol.logic import careful, schedule_words, target_key
+from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.readiness import state_text
 from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
 
 #: How many things a confirmation names; it counts the others.
@@ -35,6 +38,15 @@ _DRAIN_LABELS = {
     "start": "Start of guests",
     "restore": "Return of guests",
 }
+#: The orders of a rollout's target whose own word is no good label.
+_STEP_LABELS = {
+    "check": "dry run",
+    "clients": "check of clients",
+    "probe": "health check",
+    "rollback_check": "check after rollback",
+    "recheck": "last check",
+}
+_TRY = re.compile(r"(?:first|try(\d+))_(.+)")
 PROTECTIONS = {
     "prefer-snapshot": "Snapshot if possible",
     "require-snapshot": "Snapshot required",
@@ -43,6 +55,14 @@ PROTECTIONS = {
 }
 NO_PROTECTION = careful.NO_PROTECTION
 REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
+#: What a maintenance may do to guests; the reasons of a plan name each by its option of the command line.
+ALLOWANCES = {
+    "restart_containers": "Shut containers down to move them, once each way",
+    "with_local_disks": "Copy local disks to the other node, and back",
+    "allow_downtime": "Let guests that cannot move go down with the reboot; a single node needs this",
+    "allow_quorum_loss": "Reboot one of two nodes, although the other has no quorum meanwhile",
+    "ignore_services": "Let members of one service be down at the same time",
+}
 #: Weekdays by their name in cron.
 DAYS = {name[:3].lower(): name for name in day_name}
 _KINDS = {"host": "hosts", "lxc": "containers", "qemu": "virtual machines"}
@@ -56,14 +76,14 @@ _FIELDS = {
     "os": "with distribution",
 }
 _UPDATES = {"security": "with security updates", "any": "with updates", "unknown": "with unknown updates"}
-_POLICY = {
-    "apply": "Install updates",
-    "dry-run": "Dry run",
-    "security only": "security updates only",
-    f"backup storage {careful.ANY_STORAGE}": "backup on any storage with room",
-    "start stopped": "start stopped guests",
-    **{f"reboot {key}": label.lower() for key, label in REBOOTS.items()},
-    **{f"protect {key}": label.lower() for key, label in PROTECTIONS.items()},
+#: Settings whose own name is no good label.
+_SETTINGS = {
+    "if gone": "If a tested version has gone",
+    "if untested": "If no canary has a package",
+    "accept outside data": "Also with data outside the snapshot",
+    "include held": "Installed although held",
+    "rehearse": "Tried on a clone first",
+    "start stopped": "Starts stopped guests",
 }
 _CRON = re.compile(rf"(\d\d?) (\d\d?) \* \* (\*|(?:{'|'.join(DAYS)})(#[1-4])?(?:,(?:{'|'.join(DAYS)})(?(4)\4))*)")
 _EVENT = re.compile(r"([a-z,]+ )?([0-9]{1,2}):([0-9]{2})")
@@ -87,6 +107,13 @@ def order_label(order: Order) -> str:
         return "Patch request"
     key = order.spec.get("mode", "") if order.kind == "patch" else order.kind
     return ORDER_LABELS.get(key, words(order.kind).capitalize())
+
+
+def step_label(step: str) -> str:
+    """Return what an order of a rollout's target is called; ``first_patch`` is ``Try 1: patch``."""
+    if match := _TRY.fullmatch(step):
+        return f"Try {match[1] or 1}: {step_label(match[2]).lower()}"
+    return _STEP_LABELS.get(step, words(step)).capitalize()
 
 
 def patch_summary(order: Order) -> PatchSummary:
@@ -154,16 +181,30 @@ def _conditions(select: Select) -> list[str]:
     return [*found, _UPDATES[select.updates]] if select.updates else found
 
 
-def policy(terms: RolloutTerms, *, brief: bool = False) -> list[str]:
-    """Return the mode, the reboot rule and all options but defaults; ``brief`` omits how snapshots expire."""
-    keep, hours = terms.policy.snapshot_keep, terms.policy.snapshot_max_age_hours
-    expiry = {
-        f"snapshot keep {keep}": f"keep {plural(keep or 0, 'snapshot')}",
-        f"snapshot max age hours {hours}": f"snapshots expire after {hours} h",
-    }
-    probes = " and ".join(f"{probe.kind} {probe_text.subject(probe)}".strip() for probe in terms.policy.probes)
-    found = [f"probe {probes}" if term.startswith("probes ") else term for term in terms.describe_policy()]
-    return [(_POLICY | expiry).get(term, term) for term in found if not (brief and term in expiry)]
+def summary(terms: RolloutTerms) -> str:
+    """Say in one line what a rollout does, such as ``Install updates, no reboot, snapshot required``."""
+    updates = "security updates" if terms.policy.security_only else "updates"
+    if terms.policy.mode != "apply":
+        return f"Dry run of {updates}"
+    return f"Install {updates}, {REBOOTS[terms.reboot].lower()}, {PROTECTIONS[terms.policy.protect].lower()}"
+
+
+def settings(terms: RolloutTerms) -> dict[str, str]:
+    """Return by label what a schedule or rollout does, in the words of ``schedule show``."""
+    if not isinstance(terms, ScheduleRequest):
+        shared = {field.name: getattr(terms, field.name) for field in fields(RolloutTerms)}
+        terms = ScheduleRequest(name="", window="", **shared)
+    found = schedule_words.settings(terms)
+    hidden = {"description", "targets"}
+    if terms.maintenance or terms.policy.protect == "none":
+        hidden |= {"snapshots kept", "rollback"}
+    if terms.maintenance:
+        allowed = [text for name, text in ALLOWANCES.items() if getattr(terms.maintenance, name)]
+        others = replace(terms.maintenance, **{name: getattr(MaintenanceOptions, name) for name in ALLOWANCES})
+        found["node maintenance"] = schedule_words.settings(replace(terms, maintenance=others))["node maintenance"]
+        found["its guests"] = ". ".join(["Migrate virtual machines on shared storage live", *allowed]) + "."
+        found["protection"] = "none: a node has no snapshot"
+    return {_SETTINGS.get(name, name.capitalize()): text for name, text in found.items() if text and name not in hidden}
 
 
 def window(rule: WindowRequest, now: datetime) -> str:

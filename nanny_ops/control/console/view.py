@@ -128,6 +128,7 @@ TEMPLATES = Environment(
 )
 TEMPLATES.filters.update(
     advice_parts=advice.parts,
+    button_for=advice.button_for,
     in_words=advice.in_words,
     ago=lambda at: display.ago(at, _VIEW.get().now),
     local=lambda at, pattern="%Y-%m-%d %H:%M %Z": at.astimezone(_VIEW.get().zone).strftime(pattern),

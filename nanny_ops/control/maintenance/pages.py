@@ -7,7 +7,7 @@ from typing import Annotated, Any
 from fastapi import Form, Response
 
 from nanny_ops.control.activity import order_history, target_detail
-from nanny_ops.control.console import directory
+from nanny_ops.control.console import directory, terms
 from nanny_ops.control.console.form_values import read_record, texts
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.console.view import zone_of
@@ -27,14 +27,6 @@ from nanny_ops.protocol.patch import PatchTerms
 router = make_router()
 #: The newest of its orders that are listed.
 ORDERS = 50
-#: What a maintenance may do to guests; the reasons of a plan name each by its option of the command line.
-ALLOWANCES = {
-    "restart_containers": "Shut containers down to move them, once each way",
-    "with_local_disks": "Copy local disks to the other node, and back",
-    "allow_downtime": "Let guests that cannot move go down with the reboot; a single node needs this",
-    "allow_quorum_loss": "Reboot one of two nodes, although the other has no quorum meanwhile",
-    "ignore_services": "Let members of one service be down at the same time",
-}
 METHODS = {
     "live": "Migrates live",
     "restart": "Restarts on another node",
@@ -102,7 +94,7 @@ async def show_maintenance_form(visit: AsVisit, node: str = "", like: str = "") 
             "chosen": chosen,
         }
 
-    return visit.render("maintenance_form.html", allowances=ALLOWANCES, **await visit.control.database.read(read))
+    return visit.render("maintenance_form.html", **await visit.control.database.read(read))
 
 
 @router.post("/maintenances")
@@ -114,7 +106,7 @@ async def plan_maintenance(visit: AsVisit) -> Response:
     sent = await texts(visit)
     policy = {"mode": "dry-run", "security_only": "security_only" in sent}
     request = await read_record(
-        visit, MaintenanceRequest, *ALLOWANCES, "reboot", "parallel", nodes=nodes, policy=policy
+        visit, MaintenanceRequest, *terms.ALLOWANCES, "reboot", "parallel", nodes=nodes, policy=policy
     )
     return await _place(visit, request, "")
 
@@ -131,7 +123,7 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
         return {"row": row, "children": rows, "maintenance": maintenance_kind.KIND.to_response(found)}
 
     values = await visit.control.database.read(read)
-    return visit.render("maintenance.html", **values, stages=stages, methods=METHODS, allowances=ALLOWANCES)
+    return visit.render("maintenance.html", **values, stages=stages, methods=METHODS, allowances=terms.ALLOWANCES)
 
 
 @router.post("/maintenances/{order_id}/start")

@@ -87,9 +87,9 @@ async def show_search(visit: AsVisit, q: str = "", to: str = "") -> Response:
 
 
 async def _places(visit: Visit, name: str, place: str) -> list[Hit]:
-    """Return the place for each guest with exactly this VMID or name; several clusters may have one."""
+    """Return the place for each guest with exactly this VMID, name or ID; several clusters may have one."""
     guests = [entry.guest for entry in await all_guests(visit, rated=False) if not entry.guest.gone_at]
-    named = [guest for guest in guests if name == (str(guest.vmid) if name.isdecimal() else guest.name)]
+    named = [guest for guest in guests if name in {str(guest.vmid), guest.name, guest.id}]
     if named or place != "snapshots":
         url = advice.GUEST_PLACES[place]
         return [Hit(short(guest.name), f"{guest.vmid} on {short(guest.node)}", url.format(guest.id)) for guest in named]

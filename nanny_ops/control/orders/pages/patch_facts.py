@@ -24,6 +24,8 @@ class Fact:
     label: str
     lines: list[str]
     source: str = ""
+    #: Stands before the lines. It quotes nothing of a guest, so its commands become buttons.
+    advice: str = ""
 
 
 def title(verdict: TargetVerdict) -> str:
@@ -46,9 +48,9 @@ def of_trouble(
         Fact("A model's opinion", patch.explanation.lines() if patch.explanation else []),
         _state(tx, order, verdict),
         Fact("Also", verdict.further()),
-        Fact("Next", _next(tx, order, patch, verdict, has_button=has_button)),
+        _next(tx, order, patch, verdict, has_button=has_button),
     ]
-    return [fact for fact in facts if fact.lines]
+    return [fact for fact in facts if fact.lines or fact.advice]
 
 
 def _why(verdict: TargetVerdict) -> list[str]:
@@ -116,18 +118,18 @@ def _is_superseded(tx: Tx, order: StoredOrder) -> bool:
     return False
 
 
-def _next(tx: Tx, order: StoredOrder, patch: PatchOperation, verdict: TargetVerdict, *, has_button: bool) -> list[str]:
+def _next(tx: Tx, order: StoredOrder, patch: PatchOperation, verdict: TargetVerdict, *, has_button: bool) -> Fact:
     if sequel := next_steps.sequel(tx, order, verdict):
-        return sequel
+        return Fact("Next", sequel)
     if has_button and not next_steps.goes_on(tx, order):
-        return []  # the outlook would be the command that does the same as the button
+        return Fact("Next", [])  # the outlook would be the command that does the same as the button
     lines = _without_label("Next", next_steps.outlook(tx, order, verdict))
     if has_button or (lines and verdict.reasons[0].code == Outcome.ROLLED_BACK):
-        return lines
+        return Fact("Next", lines)
     snapshot = patch.report.snapshot_name() if patch.report else None
     is_upgrade = patch.release_upgrade is not None
     remedy = verdict.remedy(order.target, order.id, snapshot, is_shown=True, is_upgrade=is_upgrade)
-    return [remedy, *lines] if remedy else lines
+    return Fact("Next", lines, advice=remedy)
 
 
 def _without_label(label: str, lines: list[str]) -> list[str]:

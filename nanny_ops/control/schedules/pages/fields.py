@@ -6,6 +6,7 @@ from typing import Any
 from starlette.datastructures import FormData
 
 from nanny_ops.control.console.form_values import split
+from nanny_ops.control.console.terms import ALLOWANCES
 from nanny_ops.control.windows.pages.fields import rows, seconds, text, with_empty_rows
 from nanny_ops.errors import SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import careful, probe_text
@@ -15,7 +16,8 @@ from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.text import duration
 
 RING_NUMBERS = ("percent", "concurrency", "max_failures", "max_failure_percent")
-_RULES = ("kinds", "tags", "names", "pools", "nodes")
+_RULES = ("kinds", "tags", "names", "pools", "nodes", "agents", "guest_ids")
+_EXCEPTIONS = ("tags", "nodes", "agents", "guest_ids")
 _NO_RING = dict.fromkeys(("takes", "name", "tags", "names", "bake", *RING_NUMBERS), "")
 
 
@@ -31,11 +33,8 @@ def shown(base: ScheduleRequest, sent: FormData) -> dict[str, Any]:
 def rules(base: ScheduleRequest) -> dict[str, str]:
     """Return the texts of the fields that select and exclude."""
     texts = {name: ", ".join(getattr(base.select, name)) for name in _RULES}
-    return texts | {
-        "vmids": _vmids(base.select),
-        "except_tags": ", ".join(base.exclude.tags),
-        "except_vmids": _vmids(base.exclude),
-    }
+    texts |= {f"except_{name}": ", ".join(getattr(base.exclude, name)) for name in _EXCEPTIONS}
+    return texts | {"vmids": _vmids(base.select), "except_vmids": _vmids(base.exclude)}
 
 
 def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
@@ -54,11 +53,14 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     policy |= {
         "backup_storage": text(sent, "backup_storage", base.policy.backup_storage),
         "security_only": "security_only" in sent,
-        "rehearse": "rehearse" in sent,
-        "keep_backups": "keep_backups" in sent,
         "exclude": _words(sent, "packages", base.policy.exclude),
         "probes": _probes(sent, base) if "probes.0" in sent else old["policy"]["probes"],
     }
+    if base.maintenance:
+        values["maintenance"] |= {name: name in sent for name in ALLOWANCES}
+        values["maintenance"]["parallel"] = text(sent, "parallel") or base.maintenance.parallel
+    else:
+        policy |= {name: name in sent for name in ("rehearse", "keep_backups")}
     restarts = "true" if base.policy.restart_services else ""
     policy["restart_services"] = text(sent, "restart_services", restarts) == "true"
     policy["restart_except"] = _words(sent, "restart_except", base.policy.restart_except) * policy["restart_services"]
@@ -72,7 +74,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
     return values | {
         "select": select,
         "all": base.all or not any(select.values()),
-        "exclude": _select(sent, base.exclude, "except_", "tags"),
+        "exclude": _select(sent, base.exclude, "except_", *_EXCEPTIONS),
         "policy": policy,
         "reboot": values["reboot"] if policy["mode"] == "apply" else "never",
         "rings": _rings(sent, base) if "rings.0" in sent else old["rings"],

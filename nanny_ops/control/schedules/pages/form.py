@@ -14,7 +14,7 @@ from nanny_ops.control.console.form_values import sent_before
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages import fields as schedule_fields
-from nanny_ops.control.schedules.pages import guest_table, ticks
+from nanny_ops.control.schedules.pages import guest_table, node_ticks, ticks
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.pages import fields as window_fields
@@ -27,6 +27,8 @@ from nanny_ops.protocol.window import Blackouts, WindowRequest
 router = make_router()
 #: Windows that the form offers.
 MAX_WINDOWS = 500
+#: The night after the one that is proposed for guests, which a maintenance would move while they are patched.
+NIGHT_OF_NODES = "sun 02:00"
 
 
 @router.get("/new-schedule")
@@ -37,7 +39,7 @@ async def show_form(visit: AsVisit) -> Response:
 
 
 @router.post("/new-schedule")
-@directory.action("Add a schedule", "/console/new-schedule", also="patch night")
+@directory.action("Add a schedule", "/console/new-schedule", also="patch night nodes maintenance")
 async def add_schedule(visit: AsVisit) -> Response:
     """Show what the form means, or store schedule and window in one transaction."""
     sent = await visit.request.form()
@@ -64,12 +66,15 @@ async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
 
 async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Response:
     person, control, dry = visit.person, visit.control, sent.get("step") != "save"
-    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(old, sent))
+    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(visit, old, sent))
     try:
         body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
-        guests = await _guests(visit, old, sent)
-        select, exclude = ticks.apply(sent, guests, body.select, body.exclude)
+        targets = await _targets(visit, old, sent)
+        apply = node_ticks.apply if body.maintenance else ticks.apply
+        select, exclude = apply(sent, targets, body.select, body.exclude)
         body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())
+        if "careful" in sent:
+            body = parse(schedule_api.ScheduleDefinition, careful.completed(asdict(body)))
         if old is None:
             done = await schedule_api.create_schedule(body, person, control, Response(), dry)
         else:
@@ -78,7 +83,7 @@ async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Respons
         raise _in_terms_of_form(error, sent) from None
     if not dry:
         return visit.redirect(f"/console/schedules/{done.id}", _notice(done))
-    sent = _with_selection(sent, guests, done)
+    sent = _with_selection(sent, targets, done)
     visit.request.state.refused = FormState(sent)
     return await _render(visit, old, sent, done)
 
@@ -89,35 +94,48 @@ def _notice(stored: Schedule) -> str:
     return " ".join([f"Schedule {stored.name} saved.", *(stored.changes.lines or ["Nothing has changed."])])
 
 
-async def _guests(visit: Visit, old: Schedule | None, sent: FormData) -> list[ticks.Choice]:
-    """Return the guests to tick; none until a person with several teams has chosen one."""
+async def _targets(visit: Visit, old: Schedule | None, sent: FormData) -> list[ticks.Choice]:
+    """Return the guests or nodes to tick; none until a person with several teams has chosen one."""
     teams = visit.person.teams_as("operator")
     team_id = old.team_id if old else window_fields.text(sent, "team_id")
     if not team_id and len(teams) == 1:
         (team_id,) = teams
     if team_id not in teams:
         return []
-    base = _base(old, sent)
+    base = _base(visit, old, sent)
+    if base.maintenance:
+        return await visit.control.database.read(lambda tx: node_ticks.choices(tx, team_id))
     return await visit.control.database.read(lambda tx: ticks.choices(tx, team_id, base, visit.now))
 
 
-def _with_selection(sent: FormData, guests: list[ticks.Choice], preview: Schedule) -> FormData:
+def _with_selection(sent: FormData, targets: list[ticks.Choice], preview: Schedule) -> FormData:
     """Return the form with the selection of its preview, so that ticks and rules agree again."""
-    ticked = ticks.ticked(guests, preview.select, preview.exclude)
+    ticked = _ticked(targets, preview)
     texts = schedule_fields.rules(preview) | {ticks.BEFORE: " ".join(ticked)}
     kept = [(name, value) for name, value in sent.multi_items() if name not in {*texts, ticks.FIELD}]
     return FormData([*kept, *texts.items(), *((ticks.FIELD, value) for value in ticked)])
 
 
-def _base(old: Schedule | None, sent: FormData) -> ScheduleRequest:
+def _base(visit: Visit, old: Schedule | None, sent: FormData) -> ScheduleRequest:
     """Return what the form starts from: the schedule, or the careful defaults that go with the chosen action."""
     mode = "dry-run" if sent.get("mode") == "dry-run" else "apply"
-    return old or parse(ScheduleRequest, careful.schedule({"name": "weekly", "window": "-", "policy": {"mode": mode}}))
+    work = {"name": "nodes", "maintenance": {}} if _is_for_nodes(visit) else {"name": "weekly"}
+    return old or parse(ScheduleRequest, careful.schedule({**work, "window": "-", "policy": {"mode": mode}}))
+
+
+def _is_for_nodes(visit: Visit) -> bool:
+    return visit.request.query_params.get("of") == "nodes"
+
+
+def _ticked(targets: list[ticks.Choice], request: ScheduleRequest) -> list[str]:
+    ticked = node_ticks.ticked if request.maintenance else ticks.ticked
+    return ticked(targets, request.select, request.exclude)
 
 
 async def _own_window(visit: Visit, old: Schedule | None) -> WindowRequest:
     if old is None or not old.time:
-        return window_fields.usual(str(console_view.zone_of(visit.request)))
+        usual = window_fields.usual(str(console_view.zone_of(visit.request)))
+        return replace(usual, cron=NIGHT_OF_NODES) if _is_for_nodes(visit) else usual
     return await window_api.get_window(old.window_id, visit.person, visit.control)
 
 
@@ -148,18 +166,19 @@ def _in_terms_of_form(error: ValidationFailed, sent: FormData) -> ValidationFail
 
 
 async def _render(visit: Visit, old: Schedule | None, sent: FormData, preview: Schedule | None = None) -> Response:
-    teams, base = [old.team_id] if old else visit.person.teams_as("operator"), _base(old, FormData())
+    teams, base = [old.team_id] if old else visit.person.teams_as("operator"), _base(visit, old, FormData())
     windows, _ = await visit.control.database.read(lambda tx: window_store.page(tx, teams, MAX_WINDOWS, 0))
     choices = {window.id: window.name for window in windows} | ({old.window_id: old.window} if old else {})
     if old and old.time:
         del choices[old.window_id]
-    guests = await _guests(visit, old, sent)
+    targets = await _targets(visit, old, sent)
     return visit.render(
         "schedule_form.html",
         old=old,
         base=base,
-        guests=guests,
-        ticked=ticks.ticked(guests, base.select, base.exclude),
+        lacking=[careful.WORDS[name] for name in careful.missing(asdict(old))] if old else [],
+        targets=targets,
+        ticked=_ticked(targets, base),
         has_rule=ticks.has_rule(preview or base),
         rules=schedule_fields.rules(base),
         rows=schedule_fields.shown(base, sent),

@@ -27,7 +27,7 @@ FUTURE = "future"
 
 @dataclass(frozen=True)
 class Choice:
-    """A guest of the list. One that is left alone has no box."""
+    """A guest of the list, or a node, whose VMID is 0. A guest that is left alone has no box."""
 
     id: str
     vmid: int
@@ -37,7 +37,7 @@ class Choice:
 
 def choices(tx: Tx, team_id: str, request: ScheduleRequest, now: datetime) -> list[Choice]:
     """Return the guests of a team by name; none if the schedule selects hosts, or if there are too many."""
-    if request.maintenance or request.select.agents or "host" in request.select.kinds:
+    if request.select.agents or "host" in request.select.kinds:
         return []
     candidates = selection.all_candidates(tx, team_id)
     guests = [(one.guest, one) for one in candidates if one.guest and not one.guest.template and not one.guest.gone_at]
@@ -60,8 +60,11 @@ def ticked(guests: Sequence[Choice], select: Select, exclude: Select) -> list[st
 
 
 def has_rule(request: ScheduleRequest) -> bool:
-    """Return whether a schedule selects or excludes by more than the VMIDs that ticks stand for."""
-    return any(replace(part, vmids=[], guest_ids=[]) != Select() for part in (request.select, request.exclude))
+    """Return whether a schedule selects or excludes by more than the VMIDs or nodes that ticks stand for."""
+    parts = (request.select, request.exclude)
+    if request.maintenance:
+        return any(replace(part, kinds=[], nodes=[], agents=[]) != Select() for part in parts)
+    return any(replace(part, vmids=[], guest_ids=[]) != Select() for part in parts)
 
 
 def apply(sent: FormData, guests: Sequence[Choice], select: Select, exclude: Select) -> tuple[Select, Select]:

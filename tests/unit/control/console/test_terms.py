@@ -34,9 +34,15 @@ def test_no_field_of_a_selection_is_left_out() -> None:
 
 def test_a_policy_keeps_the_options_that_have_no_words() -> None:
     policy = PatchTerms(mode="apply", protect="require-snapshot", snapshot_keep=2, exclude=["nginx"])
-    brief = ["Install updates", "no reboot", "snapshot required", "exclude nginx"]
-    assert terms.policy(RolloutTerms(policy=policy), brief=True) == brief
-    assert set(terms.policy(RolloutTerms(policy=policy))) == {*brief, "keep 2 snapshots"}
+    request = RolloutTerms(policy=policy, wait_seconds=60, versions="tested", if_gone="halt")
+    assert terms.summary(request) == "Install updates, no reboot, snapshot required"
+    shown = {
+        "Packages left out": "nginx",
+        "Snapshots kept": "at most 2",
+        "Wait": "1 min",
+        "If a tested version has gone": "halt",
+    }
+    assert shown.items() <= terms.settings(request).items()
 
 
 def test_window_is_described_in_words(now: datetime) -> None:

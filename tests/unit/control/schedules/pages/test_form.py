@@ -122,3 +122,11 @@ def test_a_shared_window_outlives_its_schedule(console: TestClient, fleet: TestC
     send(console, f"{page}/edit", step="save", reboot="never")
     assert "weekly deleted" in submit(console, page, f"{page}/delete").text
     assert windows(fleet) == ["0 3 * * *"]
+
+
+def test_a_box_adds_the_careful_defaults(console: TestClient, fleet: TestClient) -> None:
+    body = {"name": "old", "time": "sat 02:00", "policy": {"mode": "apply"}, "all": True, "careful": False}
+    page = f"/console/schedules/{fleet.post('/api/schedules', json=body).json()['id']}"
+    assert "choose “Add the careful defaults”" in console.get(page).text
+    assert "Add the careful defaults" not in send(console, f"{page}/edit", step="save", careful="true").text
+    assert definition(fleet, "old")["policy"]["protect"] == "prefer-snapshot"

@@ -1,0 +1,56 @@
+"""Scheduling nodes in the form."""
+
+import pytest
+from fastapi.testclient import TestClient
+
+from tests.support.form_fields import press
+from tests.unit.control.schedules.pages.test_form import alert, definition, send
+
+PAGE = "/console/new-schedule?of=nodes"
+
+
+def edit_page(fleet: TestClient) -> str:
+    return f"/console/schedules/{fleet.get('/api/schedules/nodes').json()['id']}/edit"
+
+
+def test_the_form_adds_the_schedule_of_the_minimal_request(console: TestClient, fleet: TestClient) -> None:
+    assert f'href="{PAGE}"' in console.get("/console/new-schedule").text
+    preview = press(console, console.get(PAGE).text, "Preview").text
+    assert "Node maintenance, one node after the other: pve1" in preview
+    press(console, preview, "Add schedule")
+    by_form = definition(fleet, "nodes")
+    fleet.delete("/api/schedules/nodes")
+    fleet.post("/api/schedules", json={"name": "nodes", "time": "sun 02:00", "maintenance": {}})
+    assert by_form == definition(fleet, "nodes")
+
+
+@pytest.mark.parametrize(("ticks", "selected", "excluded"), [(["a1"], ["pve1"], []), (["a1", "future"], [], ["pve2"])])
+def test_ticks_outlast_the_preview(
+    console: TestClient, fleet: TestClient, ticks: list[str], selected: list[str], excluded: list[str]
+) -> None:
+    preview = send(console, PAGE, guests=ticks, allow_downtime="true", parallel="3").text
+    assert "Let guests that cannot move go down" in press(console, preview, "Add schedule").text
+    made = definition(fleet, "nodes")
+    assert (made["select"]["nodes"], made["exclude"]["nodes"]) == (selected, excluded)
+    assert (made["maintenance"]["allow_downtime"], made["maintenance"]["parallel"]) == (True, 3)
+
+
+def test_an_edit_keeps_what_the_form_does_not_show(console: TestClient, fleet: TestClient) -> None:
+    maintenance = {"wait_seconds": 60, "migration_timeout_seconds": 600, "restart_containers": True}
+    body = {"name": "nodes", "time": "sun 03:00", "maintenance": maintenance, "select": {"nodes": ["pve1", "pve9"]}}
+    body |= {"reboot_timeout_seconds": 1800, "policy": {"mode": "apply", "dist_upgrade": True, "keep_backups": True}}
+    fleet.post("/api/schedules", json=body).raise_for_status()
+    before = definition(fleet, "nodes")
+    assert "Nothing has changed" in send(console, edit_page(fleet), step="save").text
+    assert definition(fleet, "nodes") == before
+    send(console, edit_page(fleet), step="save", guests=["a2"], restart_containers=[])
+    after = definition(fleet, "nodes")
+    assert after["select"]["nodes"] == ["pve9", "pve2"]
+    assert after["maintenance"] == before["maintenance"] | {"restart_containers": False}
+
+
+def test_a_refusal_returns_to_the_form_for_nodes(console: TestClient) -> None:
+    for changes, words in (({"guests": ["future"]}, "at least one node"), ({"parallel": "0"}, "Migrations at a time")):
+        page = send(console, PAGE, step="save", **changes)
+        assert words in alert(page)
+        assert "Which nodes" in page.text
