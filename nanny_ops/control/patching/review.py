@@ -53,8 +53,8 @@ class Review:
     warnings: list[str] = field(default_factory=list)
 
 
-def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Proposal:
-    """Return a dry run of exactly these guests. Raises ValidationFailed."""
+def check_guests(guests: Sequence[GuestSummary]) -> None:
+    """Raise ValidationFailed unless these guests can be patched together."""
     if not guests:
         raise ValidationFailed("Select at least one guest.")
     if len(guests) > MAX_TARGETS:
@@ -63,6 +63,11 @@ def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) ->
         )
     if len({guest.team_id for guest in guests}) > 1:
         raise ValidationFailed("These guests belong to several teams. Select the guests of one team.")
+
+
+def of_guests(guests: Sequence[GuestSummary], *, start_stopped: bool = False) -> Proposal:
+    """Return a dry run of exactly these guests. Raises ValidationFailed."""
+    check_guests(guests)
     select = Select(vmids=sorted({guest.vmid for guest in guests}))
     request = BatchRequest(
         order=replace(DRY_RUN, start_stopped=start_stopped), select=select, team_id=guests[0].team_id

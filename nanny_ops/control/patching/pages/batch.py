@@ -80,6 +80,8 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
         unfinished = [row for row in orders if not row.finished_at]
         omitted = schedule_cover.left_out_by_schedules(tx, batch.team_id) if review.targets else set()
         left = patch_review.count_skipped(tx, orders) if shown.state == "ended" else []
+        is_reviewed = shown.state != "open" and shown.order.mode == "dry-run"
+        checked = [row for row in orders if is_reviewed and row.status == "completed"]
         return {
             "batch": shown,
             "ended": len(orders) - len(unfinished),
@@ -87,6 +89,7 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
             "changed": len(review.targets),
             "changed_names": [target.name for target in review.targets[: terms.NAMED]],
             "unscheduled": [target.name for target in review.targets if target.guest and target.guest.id in omitted],
+            "guest_ids": [row.guest_id for row in order_history.with_names(tx, checked) if row.guest_id],
             "protect": review.protect,
             "forecast": review.warnings,
             "verdict_counts": verdicts.count(map(patch_verdict.of, orders)),

@@ -1,4 +1,4 @@
-"""Patching one guest with the careful defaults."""
+"""Patching guests with the careful defaults."""
 
 from dataclasses import asdict
 
@@ -7,7 +7,7 @@ from fastapi.testclient import TestClient
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
-from tests.support.operator_client import submit
+from tests.support.operator_client import sign_in_as, submit
 
 
 def test_guest_patch_page_defaults_to_snapshot_probe_and_reboot(console: TestClient, fleet: TestClient) -> None:
@@ -44,3 +44,17 @@ def test_a_rehearsal_is_refused_at_once_if_the_policy_of_the_node_lacks_it(fleet
     assert "nanny-agent allow rehearsals" in refused.text
     fleet.post("/api/agent-policy", json=asdict(PolicyReport(rehearsals=True))).raise_for_status()
     assert fleet.post("/api/patches", json=order).json()["rehearse"] is True
+
+
+def test_several_guests_are_patched_with_reboot_images_and_updaters(console: TestClient, fleet: TestClient) -> None:
+    form, guests = ("/console/guests", "/console/patch/selected"), ["guest-100", "guest-104"]
+    preview = submit(console, *form, guest=guests, exclude="vim, git", skip="curl").text
+    for words in ("Patch 1 guest now", "Reboot if required", "Leave out curl", "Leave out git"):
+        assert words in preview
+    assert submit(sign_in_as(fleet, "viewer"), *form, guest=guests, step="patch").status_code == 403
+    assert "Select at least one guest" in submit(console, *form, step="patch").text
+    assert fleet.get("/api/rollouts").json()["items"] == []
+    submit(console, *form, guest=guests, step="patch", reboot="always", images="true", updaters="true")
+    (request,) = (rollout["request"] for rollout in fleet.get("/api/rollouts").json()["items"])
+    assert (request["select"]["guest_ids"], request["reboot"]) == (guests, "always")
+    assert (request["policy"]["update_images"], request["policy"]["run_updaters"]) == (True, True)
