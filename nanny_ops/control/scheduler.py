@@ -19,6 +19,7 @@ from nanny_ops.control.fleet import node_claim, node_watch, rollup
 from nanny_ops.control.fleet.own_address import AddressWatch
 from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
+from nanny_ops.control.installation.watch import InstallationWatch
 from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import heartbeat
@@ -102,6 +103,9 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(watch.tick), Every(FLEET_INTERVAL))
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
     scheduler.add_job(_guarded(address.tick), Every(FLEET_INTERVAL), next_run_time=first)
+    storage_problem = partial(dependency.storage_problem, ticker.database, ticker.settings)
+    installation = InstallationWatch(ticker.database, ticker.settings, ticker.clock, storage_problem)
+    scheduler.add_job(_guarded(installation.tick), Every(FLEET_INTERVAL), next_run_time=first)
     return scheduler
 
 

@@ -80,7 +80,7 @@ class NotificationTarget:
 
 @dataclass(frozen=True, kw_only=True)
 class Notification:
-    """A message and a webhook's body; ``type`` is the kind of an event, ``digest``, ``cve.report`` or ``test``."""
+    """A message and a webhook's body; ``type``: an event's kind, ``digest``, ``cve.report``, ``alarm`` or ``test``."""
 
     id: str
     type: str

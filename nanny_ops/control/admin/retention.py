@@ -43,8 +43,6 @@ STORAGE_DAYS = 2
 NOTIFICATION_DAYS = 30
 #: Days that the runs of a schedule are kept.
 SCHEDULE_RUN_DAYS = 400
-#: Days that a cluster or standalone node is kept after its last trusted agent has left.
-ABANDONED_DAYS = 30
 #: Days that it is kept when a version was first offered, and hours that a set of packages outlives its last report.
 OFFERED_DAYS, UNUSED_SET_HOURS = 730, 24
 
@@ -105,7 +103,7 @@ def delete_old(tx: Tx, settings: Settings, now: datetime) -> bool:
     threads.delete_old(tx, settings, now)
     snapshot_store.delete_old(tx, now - timedelta(days=KEPT_DAYS))
     storage_store.delete_old(tx, now - timedelta(days=STORAGE_DAYS))
-    abandoned = inventory_store.abandoned_scopes(tx, now - timedelta(days=ABANDONED_DAYS))
+    abandoned = inventory_store.abandoned_scopes(tx, now - timedelta(days=inventory_store.ABANDONED_DAYS))
     for scope in abandoned:
         succession.before_deletion(tx, scope, now)
     inventory_store.delete_abandoned(tx, abandoned)

@@ -173,7 +173,7 @@ def refresh(tx: Tx, request: Refresh, keyring: Keyring, now: datetime) -> Outcom
     if _is_stale(family, now):
         return Outcome(
             refusal=InvalidGrant(
-                "This refresh token has expired after {REFRESH_DAYS} days without use; enroll the agent again."
+                f"This refresh token has expired after {REFRESH_DAYS} days without use; enroll the agent again."
             )
         )
     if claims.generation < family.generation - 1:

@@ -66,7 +66,9 @@ def require_allowed(
         (mode, policy.modes, f"the mode {mode}"),
         (target, policy.targets, f"the target {target}"),
     ]
-    remedies = {}
+    allowance = "node" if vmid is None else "guests"
+    widen = f" To allow that, edit the policy, or replace it with 'nanny-agent join --allow {allowance}' on the node."
+    remedies = dict.fromkeys(("patch", "reboot", "apply", target), widen)
     for script in scripts:
         sha256 = _only_version(policy, target, script) or script.sha256
         questions.append((sha256, policy.scripts, f"the script {script.name} with SHA-256 {sha256}"))

@@ -16,6 +16,7 @@ from nanny_ops.control.db.tables.account import identities
 from nanny_ops.control.db.tables.advisory import advisory_feeds
 from nanny_ops.control.db.tables.corpus import SEARCH_INDEX
 from nanny_ops.control.db.tables.finding import findings
+from nanny_ops.control.db.tables.installation import installation_problems
 from nanny_ops.control.db.tables.llm_cache import llm_cache
 from nanny_ops.control.db.tables.notification import notification_targets
 from nanny_ops.control.db.tables.package import package_sets
@@ -37,6 +38,7 @@ METADATA, *_ = (
     clusters.metadata,
     advisory_feeds,
     findings,
+    installation_problems,
     threads,
     llm_cache,
     notification_targets,

@@ -17,6 +17,7 @@ from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.text.clock import stamp_optional
 
 TOPIC = "fleet"
+OWN_PROBLEM = "installation.problem"
 #: The end of an order of each kind.
 ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 #: Every kind of event with its description.
@@ -49,6 +50,7 @@ KINDS: dict[str, str] = {
     "agent.duplicate": "an agent is a clone or claims a node or guest, and gets no orders; agent and reason",
     "agent.confirmed": "an agent that was a duplicate gets orders again; agent",
     "control_plane.moved": "the control plane's machine has lost the address of public_url; from, to and reason",
+    OWN_PROBLEM: "something stops patching or its messages, or will; code, count, and problems with their remedies",
     "maintenance.created": "a maintenance of nodes was started",
     "maintenance.step": "a maintenance has ordered a step; node, step and order",
     "maintenance.node_done": "a maintenance has finished with a node; node and its state",

@@ -76,12 +76,13 @@ def is_silent(agent: Agent, at: datetime) -> bool:
 
 def host_name(agent: Agent) -> str:
     """Return the host name with which an agent was enrolled, without its domain; it cannot change that later."""
-    return agent.hostname.partition(".")[0]
+    return (agent.enrolled_as or agent.hostname).partition(".")[0]
 
 
 def is_same_host(one: Agent, other: Agent) -> bool:
-    """Check whether two agents were enrolled with the same host name, apart from its domain."""
-    return host_name(one).lower() == host_name(other).lower()
+    """Check whether the newer of two agents was enrolled with a host name of the older, apart from its domain."""
+    newer, older = (one, other) if one.created_at >= other.created_at else (other, one)
+    return host_name(newer).lower() in {host_name(older).lower(), older.hostname.partition(".")[0].lower()}
 
 
 def _used_token(agent: Agent) -> bool:

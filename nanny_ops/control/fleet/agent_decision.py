@@ -1,5 +1,6 @@
 """What a user decides about an agent, with what follows for its node: to revoke it, or to confirm a duplicate."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.accounts import audit
@@ -19,14 +20,19 @@ def revoke(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:
     agent = seen_by(tx, person, agent_id)
     person.require(agent.team_id, "operator", "enrol")
     if agent.status != "revoked":
-        proxmox_store.lock(tx)  # before the agent's row, as a report does
-        agent_store.change(tx, agent.id, status="revoked", revoked_at=now)
-        enrollment_store.revoke_families(tx, agent.id, now)
-        audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
-        duplicate_store.delete_for_agent(tx, agent.id)
-        node_claim.release(tx, agent, now, by_user=person.id != agent.id)
-        data_handover.hand_over(tx, seen_by(tx, person, agent_id), now)
+        end_identity(tx, agent, now, by_user=person.id != agent.id)
     return seen_by(tx, person, agent_id)
+
+
+def end_identity(tx: Tx, agent: Agent, now: datetime, *, by_user: bool) -> None:
+    """Revoke an active agent; the caller has checked the right to."""
+    proxmox_store.lock(tx)  # before the agent's row, as a report does
+    agent_store.change(tx, agent.id, status="revoked", revoked_at=now)
+    enrollment_store.revoke_families(tx, agent.id, now)
+    audit.note(tx, "revoke", agent.id, now, agent.team_id, hostname=agent.hostname)
+    duplicate_store.delete_for_agent(tx, agent.id)
+    node_claim.release(tx, agent, now, by_user=by_user)
+    data_handover.hand_over(tx, replace(agent, status="revoked", revoked_at=now), now)
 
 
 def confirm(tx: Tx, person: Person, agent_id: str, now: datetime) -> Agent:

@@ -30,6 +30,7 @@ from nanny_ops.control.fleet import (
 from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext
+from nanny_ops.control.fleet.presence import rename
 from nanny_ops.control.fleet.store import fact_store, inventory_store, proxmox_store, reading_store
 from nanny_ops.control.fleet.store.inventory_store import Reporter, Scope
 from nanny_ops.errors import ValidationFailed
@@ -222,6 +223,7 @@ def _write(tx: Tx, context: MergeContext) -> bool:
         )
     nodes, node_changes = inventory_merge.merge_nodes(tx, context)
     changes += node_changes
+    rename.follow(tx, context, nodes, is_standalone=place.cluster_pk is None and _is_standalone(report))
     guest_changes, incomplete = inventory_merge.merge_guests(tx, context, nodes)
     changes += guest_changes
     storages = [

@@ -3,10 +3,13 @@
 from nanny_ops.control.agents.store import node_claim_store
 from nanny_ops.control.db.database import Tx
 
+#: How a node gets an agent, a new identity or a newer version.
+JOIN = "run 'nanny-ops join', and the line that it prints on the node"
+
 
 def explain(tx: Tx, scope: str, node: str) -> str:
     """Return why a guest on a node without an accepted agent gets no order."""
-    return awaited_decision(tx, scope, node) or f"No agent runs on its node {node}."
+    return awaited_decision(tx, scope, node) or f"No agent runs on its node {node}. To add one, {JOIN}."
 
 
 def awaited_decision(tx: Tx, scope: str, node: str) -> str:

@@ -12,6 +12,7 @@ from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_status, left_alone, missing_agent
+from nanny_ops.control.fleet.presence.absence import Absences
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
@@ -121,6 +122,7 @@ def choose(
     found, excludes = SelectionResult([], []), _has_criteria(unwanted)
     rebooting = cache(lambda: selection_store.rebooting(tx, team_id))
     down = cache(lambda: selection_store.down_guests(tx, team_id))
+    absences = Absences(tx, team_id)
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
         if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
             continue
@@ -138,7 +140,7 @@ def choose(
         if reason is None:
             found.targets.append(candidate)
             continue
-        left_out = skipped(candidate, *reason)
+        left_out = _with_way_out(tx, candidate, skipped(candidate, *reason), absences, patching)
         if reason[0] == "unknown_updates":  # no dry run would find those of a guest that is left alone
             left_out = _with_kept_by(tx, candidate, left_out)
         found.skipped.append(left_out)
@@ -292,13 +294,14 @@ def _matches_any(candidate: Candidate, unwanted: Select, ranges: list[range]) ->
 def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Iterable[bool]:
     if wanted.agents:
         yield candidate.agent is not None and bool(
-            {candidate.agent.id, candidate.agent.hostname}.intersection(wanted.agents)
+            {candidate.agent.id, candidate.agent.hostname, candidate.agent.enrolled_as}.intersection(wanted.agents)
         )
     if wanted.vmids or wanted.guest_ids or ranges:
         has_id = candidate.guest is not None and candidate.guest.id in wanted.guest_ids
         yield has_id or _in(candidate, wanted.vmids, ranges)
     if wanted.names:
-        yield _is_named(candidate.name, wanted.names)
+        former = candidate.agent.enrolled_as if candidate.agent and candidate.guest is None else None
+        yield _is_named(candidate.name, wanted.names) or bool(former and _is_named(former, wanted.names))
     if wanted.tags:
         yield bool(set(candidate.tags).intersection(tag.lower() for tag in wanted.tags))
     if wanted.pools:
@@ -341,6 +344,18 @@ def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped:
     if wanted.updates in {"security", "any"} and candidate.pending is None:
         return "unknown_updates", "Nothing is known of its updates; start a dry run."
     return None
+
+
+def _with_way_out(
+    tx: Tx, candidate: Candidate, left_out: Skipped, absences: Absences, patching: Patching | None
+) -> Skipped:
+    """Return the record of a skipped guest; if no agent reports it, with the cause and the way out."""
+    if left_out.why != "unknown" or candidate.guest is None or candidate.guest.unknown_since is None:
+        return left_out
+    if candidate.agent is None:
+        return replace(left_out, reason=missing_agent.explain(tx, candidate.place[0], candidate.node))
+    cause = absences.why_unknown(candidate.agent, candidate.guest.unknown_since, patching.at if patching else None)
+    return replace(left_out, reason=cause or left_out.reason)
 
 
 def _has_updates(candidate: Candidate, requested: str) -> bool:

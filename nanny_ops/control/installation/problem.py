@@ -1,8 +1,14 @@
 """A problem of the installation."""
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal
+
+#: The gravest first.
+Tone = Literal["bad", "warn", "unknown"]
+AT_ONCE = timedelta()
+#: Longer than a restart of a service, and than a reboot of a node.
+SOON, AFTER_A_REBOOT = timedelta(minutes=10), timedelta(minutes=30)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -10,12 +16,21 @@ class Problem:
     """Something that stops patching or its messages, or will."""
 
     code: str
-    #: The id of the agent, node, schedule or notification; empty for the control plane.
+    #: The id of what has the problem, such as an agent or a schedule; empty if there is only one.
     subject: str = ""
-    tone: Literal["bad", "warn", "unknown"]
+    tone: Tone
     title: str
     #: The cause, and the command that mends it.
     detail: str
+    #: Whether ``detail`` quotes no agent or server, so that the console may make buttons of its commands.
+    is_own_text: bool = False
     #: A page of the console.
-    path: str
+    path: str = "/console"
     since: datetime | str | None = None
+    #: How long it must last to be announced; None if it needs no message, or has an event of its own.
+    announce_after: timedelta | None = AT_ONCE
+
+    @property
+    def key(self) -> str:
+        """Return what makes two sightings one problem; a warning that turns into a failure is a new one."""
+        return f"{self.code} {self.tone} {self.subject}"

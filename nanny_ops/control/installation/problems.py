@@ -1,24 +1,21 @@
-"""All problems of the installation."""
+"""All problems of the installation. They are found anew each time, so one that is mended is gone at once."""
 
 from collections.abc import Collection
 from datetime import datetime
+from typing import get_args
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.installation.problem import Problem
-from nanny_ops.control.notifications import heartbeat
+from nanny_ops.control.installation.checks import agents, certificates, control_plane, destinations, schedules, tokens
+from nanny_ops.control.installation.problem import Problem, Tone
 from nanny_ops.control.settings import Settings
 
 
-def find(tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> list[Problem]:  # noqa: ARG001
-    """Return the problems that concern some teams."""
-    return [
-        Problem(
-            code="heartbeat_fails",
-            subject=one.id,
-            tone="warn",
-            title=f"Heartbeat {one.name} fails",
-            detail=one.reason,
-            path=f"/console/notifications/{one.id}",
-        )
-        for one in heartbeat.failing(tx, teams, now)
-    ]
+def find(tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> list[Problem]:
+    """Return the problems of the control plane and those of some teams, the gravest first."""
+    found = [*control_plane.find(tx, settings, now), *certificates.find(settings, now)]
+    for team_id in teams:
+        found += agents.find(tx, team_id, settings, now)
+        found += schedules.find(tx, team_id, now)
+        found += destinations.find(tx, team_id, now)
+        found += tokens.find(tx, team_id, now)
+    return sorted(found, key=lambda problem: get_args(Tone).index(problem.tone))

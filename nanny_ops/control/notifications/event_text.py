@@ -6,6 +6,7 @@ from datetime import tzinfo
 from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.fleet_events import OWN_PROBLEM
 from nanny_ops.control.guests import notice
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
@@ -180,6 +181,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     kind, detail = record["kind"], record["detail"]
     if kind == "security.waiting":
         return _security(tx, team_id, detail, zone)
+    if kind == OWN_PROBLEM:
+        return _own_problems(detail)
     if kind == "updates.undone":
         return _undone(record)
     if detail.get("by_hand"):
@@ -193,6 +196,14 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     if kind.startswith("finding."):
         return _findings(detail, zone, is_open=kind == "finding.opened")
     return None
+
+
+def _own_problems(detail: Mapping[str, Any]) -> Text:
+    first = detail["problems"][0]
+    if detail["count"] == 1:
+        return Text(first["title"], [first["detail"]], detail["path"], headlines=1)
+    lines = [f"{problem['title']}. {problem['detail']}" for problem in detail["problems"]]
+    return Text(f"{first['title']}, and {detail['count'] - 1:,} more", lines, "/console", headlines=len(lines))
 
 
 def _but(verdict: TargetVerdict) -> str:

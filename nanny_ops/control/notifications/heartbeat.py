@@ -23,6 +23,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.monitor import Signal
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.notifications.target import endpoint_of
+from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.notification import HEARTBEAT
@@ -33,8 +34,7 @@ log = structlog.get_logger()
 TICK = 30
 #: The pause after a call that the monitor has not counted.
 RETRY = timedelta(minutes=1)
-#: How long a trouble must last to be a failure: a run that has not begun, silence of all agents, an unsent message.
-RUN_OVERDUE = timedelta(minutes=10)
+#: How long a trouble must last to be a failure: silence of all agents, and an unsent message.
 AGENTS_SILENT = timedelta(minutes=30)
 UNDELIVERED = timedelta(hours=1)
 WITHHELD = "The monitor was not called."
@@ -133,8 +133,7 @@ def _signal(tx: Tx, target: Target, now: datetime) -> Signal:
 
 def _overdue_run(tx: Tx, team_id: str, now: datetime) -> str:
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
-        # Each step of a schedule moves both times into the future; a pause or a skip moves the second one further.
-        if schedule.start_at and schedule.next_at and max(schedule.start_at, schedule.next_at) < now - RUN_OVERDUE:
+        if schedule_span.is_overdue(schedule, now):
             return f"The run of the schedule {schedule.name} is overdue. The control plane's log has the cause."
     return ""
 

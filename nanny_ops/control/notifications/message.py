@@ -79,6 +79,11 @@ def sample(target_name: str, now: datetime) -> Message:
     return _message("test", stamp(now), "info", "Test notification", [wording.line(f"The target {target_name} works.")])
 
 
+def alarm(title: str, lines: Sequence[str], now: datetime) -> Message:
+    """Return the message about a failure for which no event can be stored."""
+    return _message("alarm", stamp(now), "failure", title, lines)
+
+
 def combine(messages: Sequence[Message]) -> Message:
     """Return one message for several, with the most serious title, so that a burst does not flood an inbox."""
     if len(messages) == 1:

@@ -67,7 +67,7 @@ class Notifier:
                 )
                 await self.database.write(collect)
                 seconds = 0
-            if (wait := (not_before - self.clock()).total_seconds()) > 0:
+            if wait := outbox.seconds_to_wait(not_before, self.clock()):
                 seconds = min(seconds, wait)
             elif target_id not in self._sending:
                 task = self._sending[target_id] = asyncio.create_task(self._drain(target_id), name=target_id)

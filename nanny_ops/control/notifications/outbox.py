@@ -120,10 +120,16 @@ def _with_work(
         yield event, work
 
 
+def seconds_to_wait(not_before: datetime, now: datetime) -> float:
+    """Return how long a target's lease or pause lasts; one that is far too long began before the clock was set back."""
+    seconds = (not_before - now).total_seconds()
+    return seconds if 0 < seconds <= 2 * MAX_RETRY else 0
+
+
 def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]] | None:
     """Acquire the lease of a target and return what to send; None if nothing is due."""
     target = notification_store.get(tx, target_id)
-    if target is None or not target.enabled or target.not_before > now:
+    if target is None or not target.enabled or seconds_to_wait(target.not_before, now):
         return None
     if not (due := notification_store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
         return None

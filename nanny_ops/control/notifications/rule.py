@@ -7,6 +7,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.events.fleet_events import OWN_PROBLEM
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import step_event
@@ -54,6 +55,8 @@ def severity(record: Record) -> Severity:
     kind, outcome = record["kind"], record["detail"].get("outcome")
     if record["detail"].get("planned"):
         return "info"
+    if kind == OWN_PROBLEM:
+        return "failure" if record["detail"].get("tone") == "bad" else "warning"
     if kind == "cve.exposed":
         return "failure" if any(one["exploited"] for one in record["detail"].get("cves", ())) else "warning"
     if kind.startswith("finding."):
@@ -84,6 +87,8 @@ def matches(kind: str, pattern: str) -> bool:
 
 def wants(tx: Tx, target: Target, record: Record) -> bool:
     """Return whether a target's rules select an event; call it once for each event, in order."""
+    if record["kind"] == OWN_PROBLEM:  # a target would hear of its own failure only when that is over
+        return hears_own_problems(target) and [one["id"] for one in record["detail"]["problems"]] != [target.id]
     if target.events and not any(matches(record["kind"], pattern) for pattern in target.events):
         return False
     if record["detail"].get("clone_only"):  # the report has the result of all tries
@@ -94,6 +99,15 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     if "changes" in target.rules and level != "info" and _is_change(tx, target, record, level):
         return True
     return "all" in target.rules or ("failures" in target.rules and level in {"failure", "warning"})
+
+
+def hears_own_problems(target: Target) -> bool:
+    """Return whether a target gets the installation's problems; so does a person who waits only for reports."""
+    if target.events and not any(matches(OWN_PROBLEM, pattern) for pattern in target.events):
+        return False
+    if target.type == "apprise" and "digest" in target.rules:
+        return True
+    return not {"failures", "changes", "all"}.isdisjoint(target.rules)
 
 
 def with_plan(tx: Tx, target: Target, event: Event) -> Record:

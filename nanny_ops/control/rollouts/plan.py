@@ -200,13 +200,17 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     if warnings:
         details["warnings"] = list(warnings)
     cause = "See 'nanny-ops guest list'."
+    # The selection is right for these, and their reason has the way out.
+    hindered = [one for one in skipped if one.why in {"unknown", "no_agent", "refused"}]
     if skipped:
-        first = skipped[0]
+        first = (hindered or skipped)[0]
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
         cause = f"{first.name} is left out: {first.reason}"
     reason = " ".join([*warnings, cause])
     if request.policy.cves:
         return ValidationFailed(f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip(), **details)
+    if hindered:
+        return ValidationFailed(" ".join(["No target can be patched.", cause, *warnings]), **details)
     return ValidationFailed(f"select: no target can be patched; change the selection. {reason}", **details)
 
 

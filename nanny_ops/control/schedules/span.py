@@ -15,6 +15,8 @@ from nanny_ops.protocol.text.clock import EPOCH
 
 #: Time within which the scheduler opens a run for an occurrence that has started.
 TICK = timedelta(seconds=5)
+#: Time after which a run that has not begun shows a fault.
+OVERDUE = timedelta(minutes=10)
 
 
 def current_and_next(tx: Tx, schedule_id: str, now: datetime) -> tuple[Span | None, Span | None]:
@@ -40,6 +42,13 @@ def planned(schedule: Schedule, occurrences: Occurrences, now: datetime) -> Iter
     """
     skip_at = skipped_start(schedule, occurrences, now)
     yield from (span for span in _unpaused(schedule, occurrences, now) if span.start != skip_at)
+
+
+def is_overdue(schedule: Schedule, now: datetime) -> bool:
+    """Return whether a run should have begun; each step of a schedule moves both of its times into the future."""
+    if schedule.start_at is None or schedule.next_at is None:
+        return False
+    return max(schedule.start_at, schedule.next_at) < now - OVERDUE
 
 
 def skipped_start(schedule: Schedule, occurrences: Occurrences, now: datetime) -> datetime | None:

@@ -39,6 +39,7 @@ UNMOVED_TABLES = frozenset(
         "cve_totals",
         "finding_gaps",
         "image_tags",
+        "installation_problems",
         "llm_cache",
         "llm_cache_counts",
         "llm_cache_options",

@@ -43,6 +43,7 @@ class Agent:
     dialect: Dialect = API_V1
     features: list[str] = field(default_factory=list)
     stream_seen_at: datetime | None = None
+    enrolled_as: str | None = None
 
 
 #: Built once, with the columns in the order of the fields: reading a row by names takes twice as long.
@@ -91,6 +92,12 @@ def page(
         ALL.where(condition).order_by(agents.c.hostname, agents.c.id).limit(limit).offset(offset)
     ).all()
     return [Agent(*row) for row in rows], total_of(tx, agents, condition, len(rows), limit, offset)
+
+
+def is_name_taken(tx: Tx, team_id: str, hostname: str) -> bool:
+    """Return whether an agent of a team has a host name and is not revoked."""
+    same = exists().where(agents.c.team_id == team_id, func.lower(agents.c.hostname) == hostname.lower())
+    return bool(tx.connection.execute(select(same.where(agents.c.status != "revoked"))).scalar())
 
 
 def list_teams(tx: Tx) -> list[str]:

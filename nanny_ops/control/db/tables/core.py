@@ -111,6 +111,8 @@ agents = Table(
     Column("features", JSON, nullable=False, server_default="[]"),
     # When it last had an event stream, to the minute; until it has had one, when it first tried.
     Column("stream_seen_at", Instant),
+    # The host name with which it was enrolled, once its node has been renamed.
+    Column("enrolled_as", String(255)),
     Index("ix_agents_attempt", "attempt", unique=True),
     Index("ix_agents_team_id_hostname", "team_id", "hostname"),
 )

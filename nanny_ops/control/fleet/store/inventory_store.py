@@ -26,6 +26,8 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
 
 #: Maximum number of values in a statement, far below the limits of SQLite and PostgreSQL.
 CHUNK = 500
+#: Days after which a cluster or a single node without an active agent is deleted.
+ABANDONED_DAYS = 30
 #: Built once, as each report runs them.
 _SCOPE = select(scopes).where(scopes.c.scope == bindparam("key"))
 _CLUSTER_NAME = select(clusters.c.cluster_name).where(clusters.c.id == bindparam("key"))

@@ -1,0 +1,117 @@
+"""Why an agent does not report, and the way out; the overview, messages and the report of a run all quote this."""
+
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import Literal, NamedTuple
+
+from nanny_ops.control.agents.enrollment import REFRESH_DAYS
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import admission, agent_problem, missing_agent
+from nanny_ops.control.fleet.presence import store as presence_store
+from nanny_ops.control.fleet.presence.store import ReportedNode
+from nanny_ops.protocol.text.clock import EPOCH
+
+Cause = Literal["replaced", "node_left", "locked_out", "node_offline", "never_reported", "silent"]
+
+
+class Absence(NamedTuple):
+    """The state of an agent that does not report, and what to do."""
+
+    cause: Cause
+    title: str
+    advice: str
+
+
+class Absences:
+    """A team's agents within one transaction; each table is read once, when it is first needed."""
+
+    def __init__(self, tx: Tx, team_id: str) -> None:
+        """Read nothing yet."""
+        self._tx, self._team_id = tx, team_id
+        self._lacking_access: dict[str, str] = {}
+
+    @cached_property
+    def nodes(self) -> dict[str, ReportedNode]:
+        """Return the node of each agent that has one."""
+        return presence_store.nodes_by_agent(self._tx, self._team_id)
+
+    def of(self, agent: Agent, now: datetime) -> Absence:
+        """Return why an agent is away that does not report."""
+        name, node = agent.hostname, self.nodes.get(agent.id)
+        revoke = f"'nanny-ops agent revoke {agent.id}'"
+        if_gone = f"If the machine is gone for good, run {revoke}."
+        if self.is_replaced(agent):
+            advice = f"A newer agent has taken over the node. Run {revoke}."
+            return Absence("replaced", f"The former agent of {name} is still enrolled", advice)
+        if node is not None and node.gone_at is not None:
+            return Absence("node_left", f"Node {name} has left its cluster, but its agent is still enrolled", if_gone)
+        if self.is_locked_out(agent, now):
+            return Absence("locked_out", f"The agent on {name} is locked out", f"{self._way_in(agent)} {if_gone}")
+        title = f"The agent on {name} is not responding"
+        if node is not None and not node.online:
+            return Absence("node_offline", title, f"Its node is offline; start it. {if_gone}")
+        advice = (
+            "If the machine is up, run 'nanny-agent status' there, which names the cause. "
+            f"If it was installed again, {missing_agent.JOIN}. {if_gone}"
+        )
+        if agent.last_seen is None:
+            return Absence("never_reported", f"The agent on {name} has never reported", advice)
+        return Absence("silent", title, advice)
+
+    def why_unknown(self, agent: Agent, since: datetime, now: datetime | None) -> str:
+        """Return why a guest of an agent has had no status since a time; empty if the agent is not the cause."""
+        if (agent.last_seen or EPOCH) <= since:
+            absence = self.of(agent, now or since)
+            return f"{absence.title}. {absence.advice}"
+        if agent.id not in self._lacking_access:
+            problems = agent_problem.find(self._tx, [agent])[agent.id]
+            texts = (
+                f"The agent on {agent.hostname} is limited. {one.text} {one.advice}"
+                for one in problems
+                if not (one.minor or one.stream)
+            )
+            self._lacking_access[agent.id] = next(texts, "")
+        return self._lacking_access[agent.id]
+
+    def is_replaced(self, agent: Agent) -> bool:
+        """Return whether an agent has no node, while a newer one of its name has."""
+        if agent.id in self.nodes:
+            return False
+        namesakes = self._with_node.get(agent.hostname.partition(".")[0].lower(), ())
+        return any(other.created_at > agent.created_at for other in namesakes)
+
+    def is_locked_out(self, agent: Agent, now: datetime) -> bool:
+        """Return whether all credentials of an agent have ended."""
+        return EPOCH < max(self._refresh_end(agent), self._static_ends.get(agent.id, EPOCH)) <= now
+
+    def _way_in(self, agent: Agent) -> str:
+        if agent.id in self._static_ends:
+            return f"Its static token has expired or was revoked. {renewal_of_static_token(agent.id)}"
+        return f"Its token has expired after {REFRESH_DAYS} days without contact. To let it in, {missing_agent.JOIN}."
+
+    def _refresh_end(self, agent: Agent) -> datetime:
+        last = self._refreshes.get(agent.id)
+        return EPOCH if last is None else last + timedelta(days=REFRESH_DAYS)
+
+    @cached_property
+    def _with_node(self) -> dict[str, list[Agent]]:
+        found: dict[str, list[Agent]] = {}
+        for agent in agent_store.get_many(self._tx, self.nodes).values():
+            if agent.status != "revoked":
+                found.setdefault(admission.host_name(agent).lower(), []).append(agent)
+        return found
+
+    @cached_property
+    def _refreshes(self) -> dict[str, datetime]:
+        return presence_store.last_refreshes(self._tx, self._team_id)
+
+    @cached_property
+    def _static_ends(self) -> dict[str, datetime]:
+        return presence_store.static_token_ends(self._tx, self._team_id)
+
+
+def renewal_of_static_token(agent_id: str) -> str:
+    """Return how an agent gets a new static token."""
+    return f"Make one with 'nanny-ops token add --name renewed --agent {agent_id}', and put it in place of the old one."

@@ -1,0 +1,1 @@
+"""One module for each part of the installation that can have problems."""

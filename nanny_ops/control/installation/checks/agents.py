@@ -1,0 +1,155 @@
+"""Agents that are away, get no orders, lack something or are outdated, and nodes that have lost theirs."""
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+from nanny_ops import __version__
+from nanny_ops.control.agents import agent_service, duplicate
+from nanny_ops.control.agents.store import agent_store, policy_store
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import agent_problem, missing_agent
+from nanny_ops.control.fleet.fleet import MAX_ROWS
+from nanny_ops.control.fleet.presence.absence import Absences, Cause
+from nanny_ops.control.fleet.store.inventory_store import ABANDONED_DAYS
+from nanny_ops.control.installation import disk
+from nanny_ops.control.installation import store as installation_store
+from nanny_ops.control.installation.problem import AFTER_A_REBOOT, AT_ONCE, SOON, Problem, Tone
+from nanny_ops.control.orders import breaker
+from nanny_ops.control.orders.capacity import bounds_of
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.agents.dialect import API_V1
+from nanny_ops.protocol.text import units
+from nanny_ops.protocol.text.plural import counted, first_of
+
+#: The tone of each absence, and when it is announced. A node that is offline has an event of its own.
+_ABSENCES: dict[Cause, tuple[Tone, timedelta | None]] = {
+    "replaced": ("warn", timedelta(days=1)),
+    "node_left": ("warn", timedelta(days=1)),
+    "locked_out": ("bad", AT_ONCE),
+    "node_offline": ("bad", None),
+    "never_reported": ("unknown", timedelta(days=1)),
+    "silent": ("bad", AFTER_A_REBOOT),
+}
+#: Outdated agents that are named.
+MAX_NAMED = 4
+
+
+def find(tx: Tx, team_id: str, settings: Settings, now: datetime) -> Iterator[Problem]:
+    """Yield the problems of a team's agents."""
+    enrolled, absences = agent_store.page(tx, [team_id], MAX_ROWS, 0)[0], Absences(tx, team_id)
+    active = [agent for agent in enrolled if agent.status != "revoked"]
+    reporting = []
+    for agent in active:
+        if agent_service.health(agent.last_seen, now) == "healthy":
+            reporting.append(agent)
+            continue
+        absence = absences.of(agent, now)
+        tone, delay = _ABSENCES[absence.cause]
+        problem = _problem(agent, f"agent_{absence.cause}", tone, absence.title, absence.advice, delay)
+        yield replace(problem, since=agent.last_seen, is_own_text=True)
+    yield from _without_orders(tx, active, settings, now)
+    yield from _nodes_without_agent(enrolled, absences)
+    yield from _limited(tx, reporting)
+    yield from _doubtful_policies(tx, team_id, active)
+    yield from _filling_disks(tx, team_id, reporting)
+    yield from _outdated(reporting)
+
+
+def _without_orders(tx: Tx, agents: Sequence[Agent], settings: Settings, now: datetime) -> Iterator[Problem]:
+    duplicates = agent_service.duplicated(tx, agents, now)
+    paused = breaker.paused_nodes(tx, [agent.id for agent in agents], bounds_of(settings).rest, now)
+    for agent in agents:
+        if agent.id in duplicates:
+            title = f"The agent on {agent.hostname} is a duplicate and gets no orders"
+            yield _problem(agent, "agent_duplicate", "bad", title, duplicate.explain(duplicates[agent.id]), None)
+        if agent.id in paused:
+            title = f"Orders on {agent.hostname} are paused after failures"
+            yield _problem(agent, "agent_paused", "bad", title, paused[agent.id].reason, None)
+
+
+def _nodes_without_agent(agents: Sequence[Agent], absences: Absences) -> Iterator[Problem]:
+    """Yield the nodes whose agent was revoked. Outside a cluster, nobody can tell whether such a node still exists."""
+    with_node = [(agent, absences.nodes[agent.id]) for agent in agents if agent.id in absences.nodes]
+    served = {node.id for agent, node in with_node if agent.status != "revoked"}
+    for agent, node in with_node:
+        if node.id in served or node.gone_at is not None:
+            continue
+        detail = f"Its agent was revoked, so its guests are not patched. To patch them, {missing_agent.JOIN}."
+        if agent.cluster_pk is None:
+            detail += f" Otherwise the node is forgotten {ABANDONED_DAYS} days after the revocation."
+        yield Problem(
+            code="node_without_agent",
+            subject=node.id,
+            tone="warn",
+            title=f"Node {node.name} has no agent",
+            detail=detail,
+            is_own_text=True,
+            path=f"/console/nodes/{node.id}",
+            since=agent.revoked_at,
+            announce_after=timedelta(days=1),
+        )
+
+
+def _limited(tx: Tx, agents: Sequence[Agent]) -> Iterator[Problem]:
+    found = agent_problem.find(tx, agents)
+    for agent in agents:
+        if not found[agent.id]:
+            continue
+        first = min(found[agent.id], key=lambda one: (one.minor, one.stream))
+        code, lacking = "agent_without_access", "access to Proxmox VE"
+        if first.stream:
+            code, lacking = "agent_without_stream", "its event stream"
+        title = f"The agent on {agent.hostname} lacks {lacking}"
+        yield _problem(agent, code, "warn", title, f"{first.text} {first.advice}", None if first.minor else SOON)
+
+
+def _doubtful_policies(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Problem]:
+    warnings = policy_store.warnings(tx, [team_id])
+    for agent in agents:
+        if agent.id in warnings:
+            title = f"Check the policy of {agent.hostname}"
+            yield _problem(agent, "agent_policy", "warn", title, warnings[agent.id], None)
+
+
+def _filling_disks(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Problem]:
+    readings = installation_store.readings_of_filled_disks(tx, team_id, 100 * (1 - disk.LOW_SHARE))
+    for agent in agents:
+        reading = json.loads(readings.get(agent.id, "{}"))
+        free, total = int(reading.get("disk_free", 0)), int(reading.get("disk_total", 0))
+        if tone := disk.tone_of(free, total):
+            detail = (
+                f"{units.size(free)} of {units.size(total)} are free. On a full disk its agent cannot start a patch. "
+                "Make room; 'du -xh --max-depth=3 /var' there shows what takes it."
+            )
+            yield _problem(agent, "agent_disk", tone, f"The disk of {agent.hostname} is nearly full", detail, SOON)
+
+
+def _outdated(agents: Sequence[Agent]) -> Iterator[Problem]:
+    own = _release(__version__)
+    older = [agent for agent in agents if agent.dialect == API_V1 and () < _release(agent.version) < own]
+    if older:
+        names = first_of([f"{agent.hostname} ({agent.version})" for agent in older], MAX_NAMED)
+        yield Problem(
+            code="agents_outdated",
+            tone="warn",
+            title=f"{counted(len(older), 'agent is', 'agents are')} older than the control plane",
+            detail=f"The safeguards of {__version__} are missing on {names}. To upgrade, {missing_agent.JOIN}; "
+            "for an agent from a wheelhouse, 'nanny-ops agent update NAME'.",
+            path="/console/agents",
+            announce_after=timedelta(days=7),
+        )
+
+
+def _release(version: str) -> tuple[int, ...]:
+    """Return the major and the minor version; nothing for another form."""
+    found = re.match(r"([0-9]{1,6})\.([0-9]{1,6})\.", version)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+def _problem(agent: Agent, code: str, tone: Tone, title: str, detail: str, delay: timedelta | None) -> Problem:
+    path = f"/console/agents/{agent.id}"
+    return Problem(code=code, subject=agent.id, tone=tone, title=title, detail=detail, path=path, announce_after=delay)

@@ -1,0 +1,78 @@
+"""The control plane's disk, its nightly backup, and the age of its version."""
+
+import shutil
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from nanny_ops import __version__
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.installation import disk
+from nanny_ops.control.installation import store as installation_store
+from nanny_ops.control.installation.problem import AFTER_A_REBOOT, Problem
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.text import units
+
+#: Two nights in a row without a backup.
+BACKUP_OVERDUE = timedelta(days=2, hours=3)
+#: No address is asked for a newer version, so only the age of this one can tell.
+OLD_VERSION = timedelta(days=365)
+MAKE_ROOM = (
+    "Make room, as with 'journalctl --vacuum-size=50M' there. "
+    "Or enlarge its container with 'pct resize VMID rootfs +4G' on the node."
+)
+
+
+def find(tx: Tx, settings: Settings, now: datetime) -> Iterator[Problem]:
+    """Yield the problems of the control plane that answers."""
+    installed_at = installation_store.first_run(tx, __version__) or now
+    yield from _filling_disk(settings.data_dir)
+    yield from _missing_backup(settings.backup_dir, installed_at, now)
+    if now - installed_at > OLD_VERSION:
+        yield Problem(
+            code="version_old",
+            subject=__version__,
+            tone="warn",
+            title=f"nanny-ops {__version__} has run for more than a year",
+            detail="apt does not upgrade it, and it does not look for releases. If there is a newer one, get it, and "
+            "run its './run install' where you ran this one's.",
+            since=installed_at,
+        )
+
+
+def _filling_disk(directory: Path) -> Iterator[Problem]:
+    try:
+        total, _, free = shutil.disk_usage(directory)
+    except OSError:  # nothing can be stored then, which has a message of its own
+        return
+    if tone := disk.tone_of(free, total):
+        detail = f"{units.size(free)} of {units.size(total)} are free. On a full disk nothing is patched. {MAKE_ROOM}"
+        yield Problem(code="disk_filling", tone=tone, title="The control plane's disk is nearly full", detail=detail)
+
+
+def _missing_backup(directory: Path, installed_at: datetime, now: datetime) -> Iterator[Problem]:
+    try:
+        last = max(_backup_times(directory), default=None)
+    except (FileNotFoundError, PermissionError):  # the service's installation makes the folder, so this is not it
+        return
+    except OSError as error:
+        state = f"{directory} cannot be read: {error.strerror}."
+    else:
+        if now - (last or installed_at) <= BACKUP_OVERDUE:
+            return
+        state = f"The last one in {directory} is of {last:%Y-%m-%d}." if last else f"There is none in {directory}."
+    yield Problem(
+        code="backup_missing",
+        tone="warn",
+        title="The control plane's nightly backup is missing",
+        detail=f"{state} On its machine, 'journalctl -u nanny-ops-backup' has the cause, and "
+        "'systemctl start nanny-ops-backup.timer nanny-ops-backup.service' makes one now.",
+        announce_after=AFTER_A_REBOOT,  # a machine that was off catches up
+    )
+
+
+def _backup_times(directory: Path) -> Iterator[datetime]:
+    for file in directory.iterdir():
+        with suppress(ValueError):
+            yield datetime.strptime(file.name, "nanny-ops-%Y%m%dT%H%M%SZ.tar.gz").replace(tzinfo=UTC)

@@ -1,0 +1,69 @@
+"""Notifications that cannot deliver, heartbeats that fail, and schedules whose results reach nobody."""
+
+import shlex
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.installation.problem import AFTER_A_REBOOT, Problem
+from nanny_ops.control.notifications import heartbeat
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications.store import Target
+from nanny_ops.control.notifications.target import account_of
+from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.protocol.notification import HEARTBEAT
+
+PAGE = "/console/notifications"
+
+
+def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
+    """Yield the problems of a team's notifications."""
+    targets = [target for target in notification_store.of_teams(tx, [team_id]) if target.type != HEARTBEAT]
+    yield from (_undelivered(tx, target, now) for target in targets if target.enabled and target.last_error)
+    for failing in heartbeat.failing(tx, [team_id], now):
+        yield Problem(
+            code="heartbeat_fails",
+            subject=failing.id,
+            tone="warn",
+            title=f"Heartbeat {failing.name} fails",
+            detail=failing.reason,
+            path=f"{PAGE}/{failing.id}",
+            announce_after=timedelta(days=1),  # its monitor alerts first, unless that is what has gone
+        )
+    if not any(target.enabled for target in targets) and schedule_store.filter_by(tx, team_id=team_id):
+        command = f"change {targets[0].name} --enable" if targets else "add me --mail ADDRESS --server HOST"
+        yield Problem(
+            code="no_destination",
+            tone="warn",
+            title="Nobody gets the report or a failure",
+            detail=f"No notification is enabled. Run 'nanny-ops notification {command}'.",
+            path=PAGE,
+            announce_after=None,
+        )
+
+
+def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
+    name = shlex.quote(target.name)
+    verb = "retry" if notification_store.has_unsent(tx, target, now) else "test"
+    return Problem(
+        code="destination_fails",
+        subject=target.id,
+        tone="bad",
+        title=f"Notification {target.name} cannot deliver its messages",
+        detail=f"{target.last_error} To correct it, run 'nanny-ops notification change {name} {_options(tx, target)}'. "
+        f"Then run 'nanny-ops notification {verb} {name}'.",
+        path=f"{PAGE}/{target.id}",
+        announce_after=AFTER_A_REBOOT,
+    )
+
+
+def _options(tx: Tx, target: Target) -> str:
+    """Return the options that set a target's address again, and ask for its secret."""
+    account = account_of(tx, target)
+    if account is None:
+        return "--url-file -"
+    words = ["--mail", account.recipients.replace(" ", ""), "--server", account.server, "--security", account.security]
+    words += ["--from", account.sender]
+    if account.user:  # some providers take an API key as the user
+        words += ["--user", account.user if "@" in account.user else "USER"]
+    return shlex.join(words)
