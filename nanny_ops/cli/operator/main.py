@@ -136,10 +136,11 @@ ALIASES = {"exception": "hold", "pending": "updates", "upkeep": "updates", "upda
 INSTALL, SHOW = "--install-completion", "--show-completion"
 #: Options that the help explains, with their metavariables; the names of the others are self-explanatory.
 MAIN = {"--team": " NAME", "--ca-file": " FILE"}
+FORGOTTEN = " For a forgotten password, run 'nanny-ops-admin user password --email ADDRESS' on the control plane."
 #: Advice for command-line users, which the errors themselves cannot give.
 NEXT: tuple[tuple[type[NannyError], str], ...] = (
     (LoginFailed, ""),
-    (Unauthorized, " Sign in with 'nanny-ops login'; if NANNY_TOKEN is set, renew or unset it."),
+    (Unauthorized, " Sign in with 'nanny-ops login'; if NANNY_TOKEN is set, renew or unset it." + FORGOTTEN),
     (Unreachable, " Is it running, and is NANNY_URL right?"),
 )
 

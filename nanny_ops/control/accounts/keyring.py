@@ -115,6 +115,14 @@ class Keyring:
             raise TokenExpired("The session has ended; sign in again.")
         return SessionClaims(claims["sub"], claims["jti"], float(claims["began"]), float(claims["iat"]))
 
+    def has_signed_session(self, token: str) -> bool:
+        """Check whether this keyring issued the refresh token of a person's session, however long ago."""
+        try:
+            _decoded(token, self._session, ["session"])
+        except TokenInvalid:
+            return False
+        return True
+
     def refresh_token(self, family: str, generation: int, salt: str) -> str:
         """Return the token of a family's generation, always the same, so that a lost response can be repeated."""
         return f"nrt_{family}.{generation}.{self._mac(family, generation, salt)}"

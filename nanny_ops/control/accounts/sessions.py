@@ -33,6 +33,8 @@ LOOKUP_PAUSE = 0.05
 SIGNED_OUT = "The token was revoked by signing out; sign in again."
 #: Begins the id of a session of single sign-on, whose second factor is the provider's.
 BY_PROVIDER = "sso-"
+#: Begins the id of a session of root on this machine, who has given no password and could remove a second factor.
+BY_ROOT = "root-"
 
 
 class Sessions:
@@ -144,6 +146,11 @@ def begin(keyring: Keyring, user_id: str, now: datetime, *, by_provider: bool = 
     return _tokens(keyring, user_id, session, now.timestamp(), now)
 
 
+def begin_for_root(keyring: Keyring, user_id: str, former: str, now: datetime) -> dict[str, Any]:
+    """Return the tokens of a session whose id shows root's other programs that it continues the ``former`` one."""
+    return _tokens(keyring, user_id, BY_ROOT + former.removeprefix(BY_ROOT), now.timestamp(), now)
+
+
 def renew(tx: Tx, keyring: Keyring, token: str, now: datetime) -> dict[str, Any]:
     """Exchange the refresh token of a session for fresh tokens. Raises TokenInvalid, TokenExpired, Forbidden.
 
@@ -176,7 +183,7 @@ def _signed_in(tx: Tx, claims: Claims) -> Person:
     if user_store.is_revoked(tx, claims.jti):
         raise TokenInvalid(SIGNED_OUT)
     user = _user(tx, claims.subject, claims.issued)
-    by_password = user.password_hash != NO_HASH and not claims.jti.startswith(BY_PROVIDER)
+    by_password = user.password_hash != NO_HASH and not claims.jti.startswith((BY_PROVIDER, BY_ROOT))
     return replace(as_person(tx, user), by_password_alone=by_password and second_factor_store.get(tx, user.id) is None)
 
 

@@ -57,7 +57,7 @@ def login(
         team_id = client.team(team).id if team else ""  # the id stays when the team is renamed
     if anchors:
         trusted_ca.remember(os.environ, address, anchors)
-    path = credential.store(os.environ, credential.Credential(address, token, team_id, refresh_token))
+    path = credential.store(os.environ, credential.Credential(address, token, team_id, refresh_token, email))
     where = f", for the team {team}" if team else ""
     typer.echo(f"Signed in to {address} as {email}{where}; the token is in {path}.")
 

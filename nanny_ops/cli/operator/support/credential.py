@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from nanny_ops.cli.operator.support import private_file, session, trusted_ca
+from nanny_ops.cli.operator.support import private_file, root_login, session, trusted_ca
 from nanny_ops.cli.operator.support.session import Credential as Credential
 from nanny_ops.cli.operator.support.session import Renewal
 from nanny_ops.client import Client
@@ -50,12 +50,13 @@ def connect(*, everywhere: bool = False) -> Client:
     With ``everywhere`` it covers all of their teams, even if one was chosen.
     """
     credential = find(os.environ)
+    renewal = Renewal(file(os.environ), credential, sign_in=root_login.sign_in_again)
     return Client(
         credential.url,
         credential.token,
         "" if everywhere else credential.team,
         authority=trusted_ca.find(os.environ, credential.url),
-        renewal=Renewal(file(os.environ), credential) if credential.refresh_token else None,
+        renewal=renewal if credential.refresh_token else None,
     )
 
 

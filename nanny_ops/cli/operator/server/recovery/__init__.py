@@ -1,0 +1,1 @@
+"""What root does on the machine of a control plane: save and restore its files in /etc, and stay signed in."""
