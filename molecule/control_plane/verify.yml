@@ -26,11 +26,10 @@
       ansible.builtin.assert:
         that:
           - stood.results[0].stdout == version_before
-          - stood.results[1].stdout_lines == ["640 root nanny-ops", owned, owned]
+          - stood.results[1].stdout_lines == ["640 root nanny-ops", "700 nanny-ops nanny-ops", "750 root nanny-ops"]
           - stood.results[2].stdout_lines == ["enabled", "enabled"]
         fail_msg: "{{ stood.results | map(attribute='stdout') | list }}"
         quiet: true
-      vars: {owned: 700 nanny-ops nanny-ops}
 
 - name: Verify that no secret is exposed
   hosts: control_plane

@@ -7,8 +7,8 @@ from contextlib import nullcontext
 from dataclasses import replace
 
 from nanny_ops.errors import MachineError, SettingsError
-from nanny_ops.installer import bundle, container, control_plane, options, uplink
-from nanny_ops.installer.answer import Invitation
+from nanny_ops.installer import backup_copy, bundle, container, control_plane, options, uplink
+from nanny_ops.installer.answer import Invitation, checked
 from nanny_ops.installer.bundle import Package
 from nanny_ops.installer.container import MEMORY, Plan
 from nanny_ops.installer.control_plane import ADMIN, PROGRAM, ControlPlane, Installed
@@ -24,6 +24,7 @@ from nanny_ops.protocol.pve.pve_access import AUDITOR, FOR_JOBS, READER, WORKER,
 #: The identity of a registered agent, and what its node allows.
 IDENTITY, POLICY = "/var/lib/nannyagent/token.json", "/etc/nanny-ops/policy.toml"
 AGENT_SETTINGS, AGENT_CA = "/etc/nanny-ops/agent.toml", "/etc/nanny-ops/ca.pem"
+BACKUPS = "/var/backups/nanny-ops"
 
 
 def install(host: Host, wanted: Options, terminal: Terminal) -> None:
@@ -31,8 +32,11 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
     node = Node(host)
     node.demand_quorum()
     wanted = replace(wanted, strict=wanted.strict or terminal.asks)
-    vmid, planned = container.find(node), None
+    vmid, planned, copy = container.find(node), None, ""
     if vmid is None:
+        if not wanted.no_join and host.succeeds("test", "-e", IDENTITY):
+            copy = _copy_of_lost(host, terminal)
+            wanted = replace(wanted, no_join=True)
         wanted, planned = _offer(node, wanted, terminal)
         vmid = planned.vmid
     else:
@@ -53,6 +57,9 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         installed = plane.install(files, wanted, terminal)
     invitation: Invitation | None = None
     try:
+        backup_copy.set_up(host, vmid, checked(plane.settings().get("backup_dir", BACKUPS), "path"))
+        if copy:
+            return
         invitation = plane.invite(installed.admin)
         if not wanted.no_join and _belongs_elsewhere(host, invitation.address):
             terminal.say("This node has joined another control plane, and stays there. The join command would move it.")
@@ -63,15 +70,26 @@ def install(host: Host, wanted: Options, terminal: Terminal) -> None:
         if invitation is not None:
             introduction = "To join another node or cluster, run this as root there within an hour:"
             control_plane.show_join_line(invitation, package, terminal, introduction)
+        if copy:
+            terminal.say("\nIt is still empty. These commands bring back the lost one, with its accounts and agents:\n")
+            terminal.say(backup_copy.restore_commands(vmid, copy))
+
+
+def _copy_of_lost(host: Host, terminal: Terminal) -> str:
+    """Return the newest backup on a node that has joined, but whose cluster has no control plane's container."""
+    copy = backup_copy.newest(host)
+    if not copy:
+        raise SettingsError(
+            "This node has joined a control plane already; to upgrade that, run './run install' on its machine. If it "
+            "is lost, give --no-join, and restore its backup as docs/backup.md says. For a new one, run "
+            "'nanny-agent leave --cluster' first, or give --no-join."
+        )
+    terminal.say("The control plane's container is gone, and this node has its backup. The agents stay as they are.")
+    return copy
 
 
 def _offer(node: Node, wanted: Options, terminal: Terminal) -> tuple[Options, Plan]:
     """Ask what the options leave open, show the plan, and have it confirmed."""
-    if not wanted.no_join and node.host.succeeds("test", "-e", IDENTITY):
-        raise SettingsError(
-            "This node has joined a control plane already; to upgrade that, run './run install' on its machine. For a "
-            "new one, run 'nanny-agent leave --cluster' first, or give --no-join."
-        )
     planned = container.plan(node, wanted)
     node.demand_free(planned.network)
     terminal.say("This is a node of Proxmox VE, so the control plane gets a container (--here: the node itself).")

@@ -89,7 +89,7 @@ SHARDS = (
         ),
         images=("diagnosis",),
     ),
-    Shard("upgrades", files=_tests("machines", "upgrade", "new_address"), processes=4),
+    Shard("upgrades", files=_tests("machines", "upgrade", "new_address", "lost_container"), processes=4),
     Shard("postgres", repeats=("tests/unit/",)),
     Shard("seeds", repeats=("tests/integration/", "tests/e2e/"), processes=4),
     Shard(

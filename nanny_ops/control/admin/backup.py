@@ -1,4 +1,4 @@
-"""Backup files: a tar with the database, other files of the data directory, and a manifest.
+"""Backup files: a tar with the database, other files of the data directory and of the machine, and a manifest.
 
 ``manifest.json`` has ``format``, ``version`` and ``revision`` (of the program and of the tables), ``kind`` (of the
 database), ``made_at`` and ``files``, the SHA-256 of every other member by its name.
@@ -10,19 +10,28 @@ import json
 import os
 import re
 import shutil
+import stat
 import tarfile
-from collections.abc import Iterator, Mapping
+import tempfile
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from pathlib import Path, PurePosixPath
-from typing import Literal
+from typing import IO, Literal
 
 from nanny_ops.errors import SettingsError
 
 Kind = Literal["sqlite", "postgresql"]
+#: Changes to the user who may touch the data directory.
+AsService = Callable[[], AbstractContextManager[None]]
 #: Increased when an older version could not read the file.
 FORMAT = 1
 MANIFEST, DATA = "manifest.json", "data/"
+#: Prefix of the files from outside the data directory, and their greatest size together. They pass only through memory,
+#: since some are for root alone.
+MACHINE, MACHINE_CAP = "machine/", 64 << 20
 #: Member of the tar that is the database.
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
 #: Other content of the data directory that is backed up: keys, outputs of scripts, and the id by which playbook runs
@@ -47,69 +56,116 @@ class Manifest:
     files: Mapping[str, str] = field(default_factory=dict)
 
 
+@dataclass(frozen=True)
+class SavedFile:
+    """A file from outside the data directory."""
+
+    content: bytes = field(repr=False)
+    mode: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class Unpacked(Manifest):
+    """A backup that has been verified."""
+
+    machine_files: Mapping[str, SavedFile]
+    #: Whether only root or the caller can write to its file.
+    is_trusted: bool
+
+
 def file_name(now: datetime) -> str:
     """Return the file name of a backup; names sort by time."""
     return f"nanny-ops-{now:%Y%m%dT%H%M%SZ}.tar.gz"
 
 
-def pack(target: Path, manifest: Manifest, database: Path, data_dir: Path) -> Path:
+def pack(
+    target: Path,
+    manifest: Manifest,
+    database: Path,
+    data_dir: Path,
+    *,
+    machine_files: Mapping[str, SavedFile] | None = None,
+    as_service: AsService = nullcontext,
+) -> Path:
     """Write a backup atomically with mode 0600. The database goes first, so that files it refers to are copied later.
 
     Raises SettingsError where the directory cannot be written.
     """
-    growing = target.with_name(f".{target.name}.new")
     digests: dict[str, str] = {}
+    growing = ""
     try:
-        with (
-            os.fdopen(os.open(growing, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as out,
-            tarfile.open(fileobj=out, mode="w:gz", compresslevel=COMPRESSION) as tar,
-        ):
-            for name, file in [(DATABASE[manifest.kind], database), *_members(data_dir)]:
-                try:
-                    digests[name] = _add(tar, name, file)
-                except FileNotFoundError:  # deleted by retention meanwhile
-                    continue
-            _add_text(tar, MANIFEST, json.dumps({**asdict(manifest), "files": digests}, indent=1))
-        return growing.rename(target)
+        handle, growing = tempfile.mkstemp(prefix=f".{target.name}.", dir=target.parent)
+        with os.fdopen(handle, "wb") as out:
+            with as_service(), tarfile.open(fileobj=out, mode="w:gz", compresslevel=COMPRESSION) as tar:
+                for name, file in [(DATABASE[manifest.kind], database), *_members(data_dir)]:
+                    with suppress(FileNotFoundError):  # deleted by retention meanwhile
+                        digests[name] = _add(tar, name, file)
+                for name, saved in (machine_files or {}).items():
+                    digests[MACHINE + name] = _add_saved(tar, MACHINE + name, saved)
+                listed = json.dumps({**asdict(manifest), "files": digests}, indent=1)
+                _add_saved(tar, MANIFEST, SavedFile(listed.encode(), 0o600))
+            out.flush()
+            os.fsync(handle)
+        return Path(growing).rename(target)
     except OSError as error:
         raise SettingsError(f"{target} cannot be written: {error.strerror}.") from error
     finally:
-        growing.unlink(missing_ok=True)
+        if growing:
+            Path(growing).unlink(missing_ok=True)
 
 
-def unpack(file: Path, into: Path) -> Manifest:
-    """Verify and unpack a backup; return its manifest. Raises SettingsError."""
+def unpack(file: Path, into: Path, as_service: AsService = nullcontext) -> Unpacked:
+    """Verify a backup, and unpack all but the files of the machine. Raises SettingsError."""
     try:
-        with tarfile.open(file, "r:*") as tar:  # some browsers decompress a download but keep its name
-            for member in tar:
-                if not member.isdir():
-                    _extract(tar, member, into)
-        manifest = Manifest(**json.loads((into / MANIFEST).read_text("utf-8")))
-    except (OSError, EOFError, tarfile.TarError, ValueError, TypeError) as error:
+        with file.open("rb") as source, as_service():
+            found = os.fstat(source.fileno())
+            digests, machine_files = _extract(source, into)
+            manifest = Manifest(**json.loads((into / MANIFEST).read_text("utf-8")))
+    except (OSError, EOFError, tarfile.TarError, zlib.error, ValueError, TypeError) as error:
         raise SettingsError(f"{file} is not a readable backup: {error}") from error
     if manifest.format != FORMAT:
         raise SettingsError(f"{file} has format {manifest.format}; this version of nanny-ops reads format {FORMAT}.")
     for name, digest in manifest.files.items():
-        if not (into / name).is_file() or _digest(into / name) != digest:
+        if digests.get(name) != digest:
             raise SettingsError(f"{file} is damaged: the checksum of {name} differs from the manifest.")
-    found = {str(path.relative_to(into)) for path in into.rglob("*") if path.is_file()}
-    if strays := sorted(found - {MANIFEST, *manifest.files}):
+    if strays := sorted(digests.keys() - {MANIFEST, *manifest.files}):
         raise SettingsError(f"{file} is damaged: {strays[0]} is not in the manifest.")
     if DATABASE.get(manifest.kind) not in manifest.files:
         raise SettingsError(f"{file} contains no database.")
-    return manifest
+    is_trusted = found.st_uid in (0, os.geteuid()) and not found.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+    return Unpacked(**asdict(manifest), machine_files=machine_files, is_trusted=is_trusted)
 
 
-def _extract(tar: tarfile.TarFile, member: tarfile.TarInfo, into: Path) -> None:
-    """Write one member; filters of tarfile came with Python 3.11.4, Debian 12 has an older one."""
-    path = PurePosixPath(member.name)
-    content = tar.extractfile(member) if member.isreg() else None
-    if content is None or path.is_absolute() or ".." in path.parts:
-        raise ValueError(f"{member.name[:100]!r} is not a regular file below the top of the archive.")
-    target = into / path
+def _extract(source: IO[bytes], into: Path) -> tuple[dict[str, str], dict[str, SavedFile]]:
+    """Return the SHA-256 of each member, and the files of the machine.
+
+    Filters of tarfile came with Python 3.11.4; Debian 12 has an older one.
+    """
+    digests: dict[str, str] = {}
+    machine_files: dict[str, SavedFile] = {}
+    room = MACHINE_CAP
+    with tarfile.open(fileobj=source, mode="r:*") as tar:  # some browsers decompress a download but keep its name
+        for member in (member for member in tar if not member.isdir()):
+            path = PurePosixPath(member.name)
+            name, content = str(path), tar.extractfile(member) if member.isreg() else None
+            if content is None or path.is_absolute() or ".." in path.parts:
+                raise ValueError(f"{member.name[:100]!r} is not a regular file below the top of the archive.")
+            if not name.startswith(MACHINE):
+                digests[name] = _write(content, into / path)
+                continue
+            room -= member.size
+            if room < 0:
+                raise ValueError(f"{member.name[:100]!r} is too large.")
+            saved = machine_files[name.removeprefix(MACHINE)] = SavedFile(content.read(), member.mode)
+            digests[name] = hashlib.sha256(saved.content).hexdigest()
+    return digests, machine_files
+
+
+def _write(content: IO[bytes], target: Path) -> str:
     target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     with content, os.fdopen(os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         shutil.copyfileobj(content, file)
+    return _digest(target)
 
 
 def surplus(directory: Path, keep: int) -> list[Path]:
@@ -146,10 +202,11 @@ def _add(tar: tarfile.TarFile, name: str, file: Path) -> str:
     return counted.digest.hexdigest()
 
 
-def _add_text(tar: tarfile.TarFile, name: str, text: str) -> None:
-    member, content = tarfile.TarInfo(name), text.encode()
-    member.size, member.mode = len(content), 0o600
-    tar.addfile(member, io.BytesIO(content))
+def _add_saved(tar: tarfile.TarFile, name: str, saved: SavedFile) -> str:
+    member = tarfile.TarInfo(name)
+    member.size, member.mode = len(saved.content), saved.mode
+    tar.addfile(member, io.BytesIO(saved.content))
+    return hashlib.sha256(saved.content).hexdigest()
 
 
 class _HashingReader(io.BufferedReader):

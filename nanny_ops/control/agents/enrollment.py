@@ -170,7 +170,8 @@ def refresh(tx: Tx, request: Refresh, keyring: Keyring, now: datetime) -> Outcom
         return Outcome(refusal=AgentRevoked())
     if family.revoked_at is not None:
         return Outcome(refusal=InvalidGrant("This refresh token was used twice; enroll the agent again."))
-    if _is_stale(family, now):
+    # A token that is newer than the database shows a restore, which has also set back the time of the last use.
+    if claims.generation <= family.generation and _is_stale(family, now):
         return Outcome(
             refusal=InvalidGrant(
                 f"This refresh token has expired after {REFRESH_DAYS} days without use; enroll the agent again."

@@ -13,6 +13,7 @@ import httpx
 import pytest
 
 from nanny_ops.cli.operator.server import backup as copies
+from nanny_ops.cli.operator.server.recovery.installation import Installation
 from nanny_ops.control.playbooks import process_tree
 from nanny_ops.protocol.text.clock import now
 from tests.integration.control.conftest import Server, make_server, sign_in
@@ -296,7 +297,7 @@ def test_a_restored_backup_has_the_output_and_starts_no_run_again(site: Server, 
             said = client.get(f"/api/playbook-runs/{done['id']}/output").text
             running, waiting = (order(client, "hang", vars={"where": str(tmp_path / name)}) for name in ("one", "two"))
             pids(tmp_path / "one")
-            file, _ = copies.make(old.settings, now())
+            file = copies.make(Installation(old.settings), now()).file
             for run in (waiting, running):
                 client.post(f"/api/playbook-runs/{run['id']}/cancel").raise_for_status()
                 ended(client, run)
@@ -304,7 +305,7 @@ def test_a_restored_backup_has_the_output_and_starts_no_run_again(site: Server, 
         old.stop()
     with tarfile.open(file) as tar:
         assert [name for name in tar.getnames() if "/runner/" in name or "/ansible/" in name] == []
-    copies.restore(new.settings, file, force=False)
+    copies.restore(Installation(new.settings), file, force=False)
     new.start()
     try:
         with sign_in(new, "admin") as client:

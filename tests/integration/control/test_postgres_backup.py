@@ -7,6 +7,7 @@ from pathlib import Path
 from sqlalchemy import create_engine, inspect, text
 
 from nanny_ops.cli.operator.server.backup import make, restore
+from nanny_ops.cli.operator.server.recovery.installation import Installation
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.settings_loader import load
 from tests.unit.control.conftest import emptied
@@ -25,11 +26,11 @@ def test_backup_restores_over_the_schema_of_a_newer_release(postgres_url: str, t
     database = open_database(settings)
     prepare(database)
     database.close()
-    made, _ = make(settings, datetime.now(UTC))
+    made = make(Installation(settings), datetime.now(UTC)).file
     engine = create_engine(address)
     with engine.begin() as connection:
         connection.execute(text(NEWER))
-    restore(settings, made, force=True)
+    restore(Installation(settings), made, force=True)
     with engine.connect() as connection:
         assert "newer" not in inspect(connection).get_table_names()
         assert "newer_said" not in connection.execute(text("SELECT proname FROM pg_proc")).scalars()

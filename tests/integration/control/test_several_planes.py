@@ -15,6 +15,7 @@ import httpx
 import pytest
 
 from nanny_ops.cli.operator.server import backup
+from nanny_ops.cli.operator.server.recovery.installation import Installation
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text.clock import now
@@ -140,12 +141,12 @@ def test_outputs_of_an_earlier_release_and_the_backup_reach_the_other_plane(
         one.start()
         until(lambda: there.get(path).text == "on the disk\n")
         settings = two.settings.model_copy(update={"backup_dir": tmp_path, "port": 0})
-        made, _ = backup.make(settings, now())
+        made = backup.make(Installation(settings), now()).file
         two.stop()
         with pytest.raises(SettingsError, match="Stop the other control planes first"):
-            backup.restore(settings, made, force=True)
+            backup.restore(Installation(settings), made, force=True)
         one.stop()
-        backup.restore(settings, made, force=True)
+        backup.restore(Installation(settings), made, force=True)
         two.start()
         assert there.get(path).text == "on the disk\n"
 

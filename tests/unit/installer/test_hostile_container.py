@@ -13,8 +13,8 @@ from typing import Any, Self
 import pytest
 
 from nanny_ops.installer import __main__ as installer
+from nanny_ops.installer import backup_copy, on_node
 from nanny_ops.installer import container as container_module
-from nanny_ops.installer import on_node
 from nanny_ops.installer.control_plane import TLS, ControlPlane
 from nanny_ops.installer.host import Host
 from nanny_ops.machine.run import ProcessResult
@@ -100,6 +100,7 @@ def site(container: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captur
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     monkeypatch.setattr(on_node, "Node", lambda _host: node)
     monkeypatch.setattr(on_node, "IDENTITY", "identity")
+    monkeypatch.setattr(backup_copy, "JOB", "cron/job")
     monkeypatch.setattr(on_node, "POLICY", "policy")
     monkeypatch.setattr(container_module, "find", lambda _node: 100)
     monkeypatch.setattr(container_module, "start", lambda *_: None)

@@ -16,6 +16,7 @@ from tests.support.tree import ROOT
 
 UNITS = ROOT / "packaging/systemd"
 CONTROL = ROOT / "packaging/control/systemd"
+BACKUP = CONTROL / "nanny-ops-backup.service"
 
 
 def analyze(*argv: str) -> str:
@@ -32,7 +33,8 @@ def analyze(*argv: str) -> str:
     [
         (UNITS / "nanny-agent.service", 2.0),
         (UNITS / "nanny-agent-helper.service", 4.5),
-        *((path, 2.0) for path in sorted(CONTROL.glob("*.service"))),
+        (BACKUP, 2.5),  # it starts as root, and changes its user
+        *((path, 2.0) for path in sorted(CONTROL.glob("*.service")) if path != BACKUP),
     ],
     ids=lambda told: told.stem if isinstance(told, Path) else "",
 )

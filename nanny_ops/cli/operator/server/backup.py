@@ -1,11 +1,19 @@
 """Backup and restore of a control plane's data: ``nanny-ops db backup`` and ``db restore``."""
 
 import os
+import pwd
+import stat
 import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
 from nanny_ops import __version__
+from nanny_ops.cli.operator.server.recovery import restored_files, saved_files
+from nanny_ops.cli.operator.server.recovery.installation import Installation
+from nanny_ops.cli.operator.server.recovery.restored_files import BEFORE, Plan
 from nanny_ops.cli.operator.server.serve import bind
 from nanny_ops.control.admin import backup, planes
 from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
@@ -31,47 +39,91 @@ FOR found IN SELECT oid::regprocedure FROM pg_proc
     WHERE pronamespace = current_schema()::regnamespace AND proowner = current_user::regrole
     AND NOT EXISTS (SELECT 1 FROM pg_depend WHERE objid = pg_proc.oid AND deptype = 'e')
 LOOP EXECUTE 'DROP ROUTINE ' || found || ' CASCADE'; END LOOP; END $$"""
-#: Suffix of a replaced database file, which is kept until a user removes it.
-BEFORE = ".before-restore"
 
 
-def make(settings: Settings, now: datetime) -> tuple[Path, list[Path]]:
-    """Write a backup, also while the control plane runs, and delete the oldest; return the new and the deleted files.
+@dataclass(frozen=True)
+class Made:
+    """A new backup, the old ones that were deleted, and sentences on what it lacks."""
 
-    Raises SettingsError, MachineError.
-    """
+    file: Path
+    deleted: list[Path]
+    gaps: list[str]
+
+
+def make(installation: Installation, now: datetime) -> Made:
+    """Write a backup, also while the control plane runs, and delete the oldest. Raises SettingsError, MachineError."""
+    settings, as_service = installation.settings, installation.as_service
     directory = settings.backup_dir
+    with suppress(PermissionError), as_service():  # the service looks there for the time of the last backup
+        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".making-", dir=directory) as scratch:
-        database = Path(scratch) / DATABASE[_kind(settings)]
-        _copy(settings, database)
-        manifest = Manifest(version=__version__, revision=_revision(settings), kind=_kind(settings), made_at=stamp(now))
-        created = backup.pack(directory / backup.file_name(now), manifest, database, settings.data_dir)
-    gone = backup.surplus(directory, settings.backup_keep)
-    for old in gone:
-        old.unlink(missing_ok=True)
-    return created, gone
+    if is_private := _keeps_secrets(installation):
+        saved = saved_files.collect(installation)
+    else:
+        gap = f"The backup lacks the settings and the CA, since root cannot have a private file in {directory}."
+        saved = saved_files.Collection(gaps=[gap])
+    with _scratch(installation, ".making-", directory) as scratch, nullcontext() if is_private else as_service():
+        database, target = scratch / DATABASE[_kind(settings)], directory / backup.file_name(now)
+        with as_service():
+            _copy(settings, database)
+            revision = _revision(settings)
+        manifest = Manifest(version=__version__, revision=revision, kind=_kind(settings), made_at=stamp(now))
+        backup.pack(target, manifest, database, settings.data_dir, machine_files=saved.files, as_service=as_service)
+        deleted = backup.surplus(directory, settings.backup_keep)
+        for old in deleted:
+            old.unlink(missing_ok=True)
+    return Made(target, deleted, saved.gaps)
 
 
-def restore(settings: Settings, file: Path, *, force: bool) -> Manifest:
-    """Restore a backup and return its manifest; existing data is replaced only with ``force``.
+def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Manifest, Plan]:
+    """Restore a backup; return its manifest, and what the machine got. Existing data is replaced only with ``force``.
 
     Raises SettingsError if the control plane is running, or the backup is damaged or from a newer release.
     """
+    settings, as_service = installation.settings, installation.as_service
     bind(settings).close()  # the port is in use if a control plane is still running
-    settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix=".restoring-", dir=settings.data_dir) as scratch:
-        tree = Path(scratch)
-        manifest = backup.unpack(file, tree)
-        _fits(settings, manifest, file)
-        if manifest.kind == "sqlite":
-            _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
-        else:
-            _restore_postgres(settings, tree / DATABASE["postgresql"], force=force)
-        _restore_data(settings.data_dir, tree / DATA)
-    if f"{DATA}playbooks/home" in manifest.files:
-        _keep_from_running(settings)
-    return manifest
+    with as_service():
+        settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with _scratch(installation, ".restoring-", settings.data_dir) as tree:
+        unpacked = backup.unpack(file, tree, as_service)
+        _fits(settings, unpacked, file)
+        planned = restored_files.plan(installation, unpacked, force=force)
+        with as_service():
+            if unpacked.kind == "sqlite":
+                _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
+            else:
+                _restore_postgres(settings, tree / DATABASE["postgresql"], force=force)
+            _restore_data(settings.data_dir, tree / DATA)
+            if f"{DATA}playbooks/home" in unpacked.files:
+                _keep_from_running(settings)
+    restored_files.carry_out(installation, planned)
+    return unpacked, planned
+
+
+def _keeps_secrets(installation: Installation) -> bool:
+    """Return whether root can write a backup that the service cannot read; a network share may not allow that."""
+    if installation.service is None:
+        return True
+    try:
+        with tempfile.TemporaryFile(dir=installation.settings.backup_dir) as probe:
+            found = os.fstat(probe.fileno())
+    except PermissionError:
+        return False
+    return found.st_uid != installation.service.uid and not found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)
+
+
+@contextmanager
+def _scratch(installation: Installation, prefix: str, parent: Path) -> Iterator[Path]:
+    """Yield a temporary directory of the service; in the data directory if it cannot write to ``parent``."""
+    with installation.as_service():
+        if not os.access(parent, os.W_OK):
+            parent = installation.settings.data_dir
+        directory = tempfile.TemporaryDirectory(prefix=prefix, dir=parent)
+    try:
+        yield Path(directory.name)
+    finally:
+        with installation.as_service():
+            directory.cleanup()
 
 
 def _keep_from_running(settings: Settings) -> None:
@@ -101,7 +153,9 @@ def _copy(settings: Settings, target: Path) -> None:
 
 def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
     if manifest.kind != _kind(settings):
-        raise SettingsError(f"{file} is of {manifest.kind}, and the settings name {_kind(settings)}.")
+        raise SettingsError(
+            f"{file} is of {manifest.kind}, and the settings name {_kind(settings)}; change database_url."
+        )
     if manifest.revision and not schema.is_known_revision(manifest.revision):
         raise SettingsError(f"{file} was made by release {manifest.version}, which is newer; install that one first.")
 
@@ -158,6 +212,9 @@ def _restore_data(data_dir: Path, tree: Path) -> None:
 
 def _postgres(settings: Settings, argv: list[str]) -> None:
     environ = postgres_environ(settings.database_url.get_secret_value())
+    with suppress(KeyError):  # ~/.pgpass is that of the service, also if root is the caller
+        if os.getresuid()[2] != os.geteuid():
+            environ["HOME"] = pwd.getpwuid(os.geteuid()).pw_dir
     done = run(argv, timeout=DEADLINE, env={**os.environ, **environ})
     if done.exit_code != 0:
         stderr = done.stderr.decode(errors="replace").strip()[-1000:]

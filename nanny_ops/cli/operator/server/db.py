@@ -2,17 +2,22 @@
 
 import json
 import os
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from nanny_ops.cli.operator.server import backup as copies
+from nanny_ops.cli.operator.server.recovery import installation, sign_in
+from nanny_ops.cli.operator.server.recovery.restored_files import Plan
+from nanny_ops.cli.operator.support import credential, root_login, session, trusted_ca
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal.table import AsJson
 from nanny_ops.control.admin import planes
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db import schema
+from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
 from nanny_ops.protocol.text.clock import now
 
@@ -62,7 +67,10 @@ def accept_key() -> None:
 @app.command("backup")
 def backup(as_json: AsJson = False) -> None:
     """Back up all data to backup_dir and delete old backups; the control plane may keep running."""
-    created, gone = copies.make(load(os.environ, {}), now())
+    made = copies.make(installation.find(os.environ), now())
+    for gap in made.gaps:
+        typer.echo(gap, err=True)
+    created, gone = made.file, made.deleted
     size = created.stat().st_size
     if as_json:
         typer.echo(json.dumps({"path": str(created), "size_bytes": size, "deleted_count": len(gone)}))
@@ -75,6 +83,21 @@ def restore(
     file: Annotated[Path, typer.Argument(help="A backup that 'db backup' has written.")],
     force: Annotated[bool, typer.Option("--force", help="Replace existing data.")] = False,
 ) -> None:
-    """Restore database, keys and outputs from a backup; stop the control plane first."""
-    restored = copies.restore(load(os.environ, {}), file, force=force)
+    """Restore the data, and on a new machine the settings and the CA; stop the control plane first."""
+    found = installation.find(os.environ)
+    restored, planned = copies.restore(found, file, force=force)
     typer.echo(f"Restored the backup made on {restored.made_at} by release {restored.version}.")
+    for note in planned.notes:
+        typer.echo(note, err=True)
+    if planned.url:
+        _move_session(found.settings, planned)
+
+
+def _move_session(former: Settings, planned: Plan) -> None:
+    """Let root's command line follow the restored URL and CA."""
+    path = credential.file(os.environ)
+    kept = session.read_login(path)
+    if kept is None or not root_login.is_roots(path) or not sign_in.is_own_url(former, kept.url):
+        return
+    trusted_ca.remember(os.environ, planned.url, planned.authority)
+    session.write_login(path, replace(kept, url=planned.url))

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.keyring import Keyring
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.sessions import as_person
 from nanny_ops.control.agents import enrollment
-from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.agents.store import agent_store, enrollment_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.errors import (
     AccessDenied,
@@ -164,6 +164,14 @@ def test_a_forged_refresh_token_revokes_nothing(database: Database, now: datetim
 def test_a_token_unused_for_ninety_days_is_dead(database: Database, now: datetime) -> None:
     first = enrolled(database, now)
     assert isinstance(refresh(database, first.refresh_token, now + timedelta(days=91)).refusal, InvalidGrant)
+
+
+def test_a_rotated_token_works_after_the_restore_of_an_old_backup(database: Database, now: datetime) -> None:
+    rotated = refresh(database, enrolled(database, now).refresh_token, now).answer
+    assert rotated is not None
+    family = RING.read_refresh(rotated.refresh_token).family
+    database.write_now(lambda tx: enrollment_store.change_family(tx, family, generation=1))
+    assert refresh(database, rotated.refresh_token, now + timedelta(days=200)).answer is not None
 
 
 def test_a_revoked_agent_cannot_refresh(database: Database, now: datetime) -> None:

@@ -1,0 +1,38 @@
+"""The job that copies backups to the node; a folder stands for the container."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.installer import backup_copy
+from nanny_ops.installer.container import NOTE
+from nanny_ops.installer.host import Host
+
+pytestmark = pytest.mark.process
+PCT = '#!/bin/sh\ncase $1 in config) cat config ;; status) echo "status: running" ;; exec) shift 3; "$@" ;; esac\n'
+
+
+def test_the_node_keeps_three_copies_of_each_container(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(backup_copy, "JOB", str(tmp_path / "cron/job"))
+    monkeypatch.setattr(backup_copy, "COPIES", str(tmp_path / "copies"))
+    (tmp_path / "pct").write_text(PCT)
+    (tmp_path / "pct").chmod(0o755)
+    (source := tmp_path / "the admin's backups").mkdir()
+    (source / "other.tar.gz").touch()
+    node = Host({"PATH": f"{tmp_path}:{os.defpath}"})
+    backup_copy.set_up(node, 100, str(source))
+    assert backup_copy.newest(node) == ""
+
+    for day, (mac, note) in enumerate([("01", NOTE), *[("02", NOTE)] * 4, ("03", "another guest")], 1):
+        (tmp_path / "config").write_text(f"description: {note}%0A\nnet0: name=eth0,hwaddr=BC:24:11:00:00:{mac}\n")
+        (source / f"nanny-ops-2026010{day}T023000Z.tar.gz").write_text(str(day))
+        assert node.must(backup_copy.JOB) == ""
+    assert Path(backup_copy.newest(node)).read_text() == "5"
+
+    (tmp_path / "config").write_text(f"description: {NOTE}")
+    (source / "nanny-ops-20260109T023000Z.tar.gz").mkdir()
+    assert b"was not copied" in node.run(backup_copy.JOB).stderr
+    copies = sorted(tmp_path.glob("copies/*/*"))
+    assert [(file.read_text(), file.stat().st_mode & 0o777) for file in copies] == [(day, 0o600) for day in "1345"]
