@@ -26,6 +26,7 @@ from nanny_ops.client.enrollment import EnrollmentCalls
 from nanny_ops.client.finding import FindingCalls
 from nanny_ops.client.fleet import FleetCalls
 from nanny_ops.client.investigation import InvestigationCalls
+from nanny_ops.client.loss import LossCalls
 from nanny_ops.client.maintenance import MaintenanceCalls
 from nanny_ops.client.notification import NotificationCalls
 from nanny_ops.client.order import OrderCalls
@@ -74,6 +75,7 @@ class Client(
     FindingCalls,
     FleetCalls,
     InvestigationCalls,
+    LossCalls,
     MaintenanceCalls,
     NotificationCalls,
     OrderCalls,

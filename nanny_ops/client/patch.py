@@ -100,6 +100,11 @@ class PatchCalls(Calls):
             wire_exception.PackageException, self._object("DELETE", f"/api/package-exceptions/{segment(key)}")
         )
 
+    def release_suspect(self, key: str, target_id: str) -> wire_exception.PackageException:
+        """Release a suspect for one guest or agent. Raises NotFound, also with a control plane before 0.6.0."""
+        answer = self._send("DELETE", f"/api/package-exceptions/{segment(key)}/targets/{segment(target_id)}")
+        return self._record(wire_exception.PackageException, self._json(answer))
+
     def output(self, operation_id: str, stream: Literal["stdout", "stderr"], offset: int = 0) -> bytes:
         """Return a script's output from a byte offset; while it runs, the output so far. Raises Forbidden."""
         path = f"/api/patches/{segment(operation_id)}/{stream}"

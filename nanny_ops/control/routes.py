@@ -67,6 +67,8 @@ from nanny_ops.control.investigations.api import alert as alert_api
 from nanny_ops.control.investigations.api import investigation as investigation_api
 from nanny_ops.control.legacy import api as legacy_api
 from nanny_ops.control.llm import api as llm_api
+from nanny_ops.control.losses import api as loss_api
+from nanny_ops.control.losses import pages as loss_pages
 from nanny_ops.control.maintenance import pages as maintenance_pages
 from nanny_ops.control.maintenance.api import drain as drain_api
 from nanny_ops.control.maintenance.api import maintenance as maintenance_api
@@ -147,6 +149,7 @@ ROUTERS = (
     maintenance_api.router,
     drain_api.router,
     prune_api.router,
+    loss_api.router,
     window_api.router,
     schedule_api.router,
     offline_schedule_api.router,
@@ -230,6 +233,7 @@ ROUTERS = (
     schedule_form_pages.router,
     schedule_pages.router,
     window_pages.router,
+    loss_pages.router,
     script_pages.router,
     missing.router,
 )

@@ -21,6 +21,7 @@ from nanny_ops.control.fleet.store import inventory_store, usage_store
 from nanny_ops.control.fleet.store.usage_store import Progress
 from nanny_ops.control.installation.watch import InstallationWatch
 from nanny_ops.control.investigations import trigger
+from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import cve_report as cve_message
 from nanny_ops.control.notifications import heartbeat
 from nanny_ops.control.orders import breaker, leases, lifecycle, relocation
@@ -155,6 +156,7 @@ async def _retain(ticker: Ticker) -> None:
             lambda tx: retention.delete_old(tx, ticker.settings, ticker.clock())
         )
         await asyncio.sleep(RETENTION_PAUSE)
+    await ticker.database.write_background(lambda tx: loss_store.delete_old(tx, ticker.clock()))
     await _prune(ticker)
     still_since = ticker.clock() - timedelta(seconds=ABANDONED)
     await asyncio.to_thread(Outputs(ticker.settings.data_dir).sweep, still_since.timestamp())

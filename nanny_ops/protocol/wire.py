@@ -39,6 +39,7 @@ from nanny_ops.protocol.investigation import (
     InvestigationStep,
     InvestigationTurn,
 )
+from nanny_ops.protocol.loss import Losses, LossRequest, SavedCopy
 from nanny_ops.protocol.maintenance import Maintenance, MaintenanceRequest
 from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, OutputChunk, Renew
 from nanny_ops.protocol.order import Order, OrderRecord, OrderResult, OrderResultAnswer
@@ -148,6 +149,7 @@ REQUESTS = (
     MaintenanceRequest,
     UpdateRequest,
     PruneRequest,
+    LossRequest,
     EnrollmentTokenRequest,
     JoinRequest,
     TokenRequest,
@@ -257,6 +259,8 @@ ANSWERS = (
     Update,
     Prune,
     Pruning,
+    Losses,
+    SavedCopy,
     Order,
     OrderResultAnswer,
     SnapshotRow,

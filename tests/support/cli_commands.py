@@ -19,7 +19,7 @@ _OTHER = """
     enable end-left-behind endorse exclude halt import include
     investigate join key keygen leave login logout make mcp move mute now
     password pause prune recovery-codes refresh release remove rename reopen reset restore resume retire retry
-    revoke rollback run serve sign skip skip-ring start test unmute up update upgrade
+    revoke rollback run serve sign skip skip-ring start test undo unmute up update upgrade
 """
 READING, OTHER = _READING.split(), _OTHER.split()
 #: These read the files of the machine on which they run, and no control plane.

@@ -54,6 +54,7 @@ from nanny_ops.cli.node.self_test import self_test
 from nanny_ops.cli.node.state_owner import as_owner
 from nanny_ops.cli.node.status import agent_id_of, exit_code, show_status
 from nanny_ops.cli.node.trust import add_keys, trust
+from nanny_ops.cli.terminal import losses
 from nanny_ops.cli.terminal.exit_code import FAILED, INTERRUPTED
 from nanny_ops.errors import (
     AlreadyRegistered,
@@ -77,6 +78,7 @@ from nanny_ops.protocol.agents.enrollment import (
     TokenFile,
 )
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.arguments import Parser
 
 log = logging.getLogger(__name__)
@@ -117,6 +119,8 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
             if name in {"allow", "withdraw"} and row.name != "policy_file":
                 text = argparse.SUPPRESS  # these would bury the few options that matter there
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
+    if name in {"register", "unregister"}:
+        command.add_argument("--yes", "-y", action="store_true", help="Do not ask before an identity is lost.")
     _add_own_flags(command, name)
 
 
@@ -224,7 +228,8 @@ def _register(settings: Settings, dependencies: Dependencies, options: argparse.
         raise SettingsError("This machine has a static token (NANNY_AGENT_TOKEN); remove it to register instead.")
     if not options.force:
         _require_unregistered(store)
-    tokens = _obtain(settings, dependencies, store, options.name, options.helper_config)
+    with losses.announced(_lost_identity(settings), yes=options.yes):
+        tokens = _obtain(settings, dependencies, store, options.name, options.helper_config)
     print(f"This machine is registered as {tokens.agent_id}.")
     print(f"Start the agent with: {_start()}")
     return 0
@@ -370,14 +375,22 @@ async def _read_once(settings: Settings, dependencies: Dependencies) -> tuple[di
     return found, code
 
 
+def _lost_identity(settings: Settings) -> list[Loss]:
+    if not os.path.lexists(settings.token_path):
+        return []
+    agent_id = agent_id_of(settings)
+    text = f"This machine loses its identity {agent_id}, and takes no more orders of that agent."
+    return [Loss(code="identity", text=text, names=[agent_id], final=True)]
+
+
 def _unregister(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
-    del dependencies, options
+    del dependencies
     store = TokenStore(settings.token_path)
     agent_id = agent_id_of(settings)
     if static_token(settings):
         print("This machine has a static token (NANNY_AGENT_TOKEN or its _FILE); remove the setting, and")
         print("revoke it on the control plane with: nanny-ops token revoke")
-    with as_owner(settings.token_path.parent):
+    with losses.announced(_lost_identity(settings), yes=options.yes), as_owner(settings.token_path.parent):
         removed = store.remove()
     if not removed:
         print("This machine is not registered; there is nothing to remove.")

@@ -96,6 +96,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "team": ("nanny_ops.cli.operator.accounts.team", "Teams and their members."),
         "token": ("nanny_ops.cli.operator.accounts.token:own", "Tokens for automation and single agents."),
         "audit": ("nanny_ops.cli.operator.accounts.audit", "Who did what."),
+        "undo": ("nanny_ops.cli.operator.accounts.undo", "Bring back what a command has removed or replaced."),
     },
     "Server": {
         "serve": ("nanny_ops.cli.operator.server.serve", "Run the control plane."),

@@ -19,7 +19,7 @@ from nanny_ops.protocol.user import LeftBehind
 
 def find(tx: Tx, person: Person, now: datetime, user_id: str = "") -> list[LeftBehind]:
     """Return what one account, also a deleted one, or all have left in the teams in which a person is admin."""
-    found = [item for team_id in person.teams_as("admin") for item in _made_in(tx, team_id, now)]
+    found = [item for team_id in person.teams_as("admin") for item in made_in(tx, team_id, now)]
     # A command on the database itself has no account.
     own = [item for item in found if item.user_id and user_id in {"", item.user_id}]
     return [item for item in own if not operates(tx, item.user_id, item.team_id)]
@@ -42,7 +42,7 @@ def settle(tx: Tx, person: Person, user_id: str, now: datetime, *, ends: bool) -
     return end(tx, person, user_id, now) if ends else find(tx, person, now, user_id)
 
 
-def _made_in(tx: Tx, team_id: str, now: datetime) -> list[LeftBehind]:
+def made_in(tx: Tx, team_id: str, now: datetime) -> list[LeftBehind]:
     """Return a team's usable tokens of machines, and its schedules once for their maker and their last editor."""
 
     def read() -> list[LeftBehind]:

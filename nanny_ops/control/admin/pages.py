@@ -58,9 +58,8 @@ async def show_settings(visit: AsVisit) -> Response:
 @directory.action("Change a setting", "/console/settings", role="admin", also="retention limit")
 async def change_settings(visit: AsVisit) -> Response:
     """Store the fields that the person has edited, so that an old page does not undo a colleague's change."""
-    sent = await texts(visit)
-    edited = [name for name in runtime_setting.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
-    await config_api.update_settings({name: sent[name].strip() or None for name in edited}, visit.person, visit.control)
+    edited = read_changes(await texts(visit))
+    await config_api.update_settings(edited, visit.person, visit.control)
     return visit.back("Settings saved." if edited else "Nothing was changed.")
 
 
@@ -78,3 +77,9 @@ async def empty_cache(visit: AsVisit) -> Response:
     """Delete the cached answers."""
     cleared = await llm_api.clear_cache(visit.person, visit.control)
     return visit.back(f"Cached answers deleted: {cleared.deleted_entries}.")
+
+
+def read_changes(sent: dict[str, str]) -> dict[str, int | str | None]:
+    """Return the settings that a form has edited; None is the default."""
+    edited = [name for name in runtime_setting.NAMES if name in sent and sent[name] != sent.get(f"was-{name}")]
+    return {name: sent[name].strip() or None for name in edited}

@@ -97,23 +97,35 @@ def remove(tx: Tx, person: Person, named: str, outputs: Outputs, now: datetime, 
 
     Raises NotFound, Forbidden, and Conflict with counts of the content.
     """
-    _require_installation_admin(tx, person)
-    team = visible(tx, person, named)
-    if team.id == team_store.DEFAULT:
-        raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
-    proxmox_store.lock(tx)
-    left = team_content_store.count(tx, team.id, now)
-    if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
-        nouns = {"package exceptions": "hold"}  # the API keeps the former name
-        listed = ", ".join(counted(number, nouns.get(kind, kind[:-1])) for kind, number in remaining.items())
-        raise Conflict(
-            f"The team '{team.name}' is not empty: {listed}. {PURGE_HINT if purge else CONTENT_HINT}", content=remaining
-        )
+    team, left = removable(tx, person, named, now, purge=purge)
     for operation_id in team_content_store.operation_ids(tx, team.id):
         outputs.forget(operation_id)
     team_content_store.drop(tx, team.id)
     audit.note(tx, "team.remove", team.id, now, team.id, name=team.name, purged=left)
     return team
+
+
+def removable(tx: Tx, person: Person, named: str, now: datetime, *, purge: bool) -> tuple[Team, dict[str, int]]:
+    """Return a team that may be deleted, with the counts of its content. Raises as :func:`remove` does."""
+    _require_installation_admin(tx, person)
+    team = visible(tx, person, named)
+    if team.id == team_store.DEFAULT:
+        raise Conflict(f"The team '{team.name}' is built in and cannot be removed; it can be renamed.")
+    if not tx.only_reads:
+        proxmox_store.lock(tx)
+    left = team_content_store.count(tx, team.id, now)
+    if remaining := {kind: left[kind] for kind in left if not purge or kind in BLOCKING_CONTENT}:
+        listed = describe_content(remaining)
+        raise Conflict(
+            f"The team '{team.name}' is not empty: {listed}. {PURGE_HINT if purge else CONTENT_HINT}", content=remaining
+        )
+    return team, left
+
+
+def describe_content(content: dict[str, int]) -> str:
+    """Write the counts of a team's content."""
+    nouns = {"package exceptions": "hold"}  # the API keeps the former name
+    return ", ".join(counted(number, nouns.get(kind, kind[:-1])) for kind, number in content.items())
 
 
 def members(tx: Tx, person: Person, named: str, limit: int, offset: int) -> tuple[list[wire.Member], int]:

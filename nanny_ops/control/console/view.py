@@ -20,6 +20,7 @@ from nanny_ops.control.console import advice, asset, directory, display, navigat
 from nanny_ops.control.console.form import FormState
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
+from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
@@ -147,4 +148,5 @@ TEMPLATES.filters.update(
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
 TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms, schedule_words=schedule_words)
+TEMPLATES.globals.update(can_lose=losing_forms.find)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

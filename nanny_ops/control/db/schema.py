@@ -25,6 +25,7 @@ from nanny_ops.control.db.tables.plane import control_planes
 from nanny_ops.control.db.tables.play_report import play_reports
 from nanny_ops.control.db.tables.proxmox import clusters
 from nanny_ops.control.db.tables.rollout import rollouts
+from nanny_ops.control.db.tables.saved_copy import saved_copies
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.db.tables.supply import supply_options
 from nanny_ops.control.db.tables.thread import threads
@@ -48,6 +49,7 @@ METADATA, *_ = (
     control_planes,
     play_reports,
     supply_options,
+    saved_copies,
     rollouts,
     schedules,
 )

@@ -78,6 +78,7 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/schedules": ORDER,
     "/api/schedules/{schedule_id}": ORDER,
     "/api/scripts": TEXT,
+    "/api/losses": ORDER,
     "/api/windows": TEXT,
     "/api/windows/preview": TEXT,
     "/api/windows/{window_id}": TEXT,

@@ -8,7 +8,7 @@ from fastapi import Response
 
 from nanny_ops.control.console import directory
 from nanny_ops.control.console.form_values import split, texts
-from nanny_ops.control.console.page import AsVisit, make_router, parse
+from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.notifications import api as notification_api
 from nanny_ops.control.notifications import target as notification_target
@@ -81,19 +81,24 @@ async def add_notification(visit: AsVisit) -> Response:
 @directory.action("Change a notification", LIST, role="admin")
 async def change_notification(visit: AsVisit, target: str) -> Response:
     """Change a target; an empty URL or password stays as it is."""
+    body = await read_change(visit, target)
+    changed = await notification_api.change_notification_target(target, body, visit.person, visit.control)
+    if changed.secret:
+        return visit.render("notification_secret.html", target=changed)
+    if body.url:
+        return await _test(visit, changed, f"Saved {changed.name}. ")
+    return visit.redirect(f"{LIST}/{changed.id}", f"Saved {changed.name}.")
+
+
+async def read_change(visit: Visit, target: str) -> NotificationChange:
+    """Return the change that a form asks for; it has a URL only if that is new."""
     sent, old = await texts(visit), await _account_of(visit, target)
     url = _keep_password(_read_account(sent), old).to_url() if "server" in sent else sent.get("url", "").strip()
     is_new = url and url != (old and old.to_url())
     values = {"url": url if is_new else None, "enabled": "enabled" in sent}
     found = await notification_api.get_notification_target(target, visit.person, visit.control)
     choice = {} if found.type == HEARTBEAT else await _read_choice(visit)
-    body = parse(NotificationChange, values | choice)
-    changed = await notification_api.change_notification_target(target, body, visit.person, visit.control)
-    if changed.secret:
-        return visit.render("notification_secret.html", target=changed)
-    if is_new:
-        return await _test(visit, changed, f"Saved {changed.name}. ")
-    return visit.redirect(f"{LIST}/{changed.id}", f"Saved {changed.name}.")
+    return parse(NotificationChange, values | choice)
 
 
 @router.post("/notifications/{target}/test")

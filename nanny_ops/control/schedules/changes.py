@@ -41,6 +41,13 @@ def between(tx: Tx, old: Schedule, new: Schedule, now: datetime) -> ScheduleChan
     )
 
 
+def targets_of(tx: Tx, schedule: Schedule, now: datetime) -> tuple[list[str], list[str]]:
+    """Return the names of the targets that a schedule covers, and of those that it excludes."""
+    fleet = Targets(_patchable(tx, selection.all_candidates(tx, schedule.team_id), now))
+    covered, chosen = _selected(fleet, schedule), _selected(fleet, replace(schedule, exclude=Select()))
+    return _names(covered, covered), _names(chosen, chosen.keys() - covered.keys())
+
+
 def _patchable(tx: Tx, candidates: list[Candidate], now: datetime) -> list[Candidate]:
     """Leave out the guests that are left alone, whatever a schedule says."""
     alone = left_alone.of_guests(tx, [one.guest.id for one in candidates if one.guest])

@@ -20,6 +20,7 @@ from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage, TaggedGuest
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.errors import NotFound
 from nanny_ops.protocol.package_exception import PackageException, ProposedHold
 from nanny_ops.protocol.patch_order import HoldScope
 from nanny_ops.protocol.text.clock import stamp
@@ -38,8 +39,10 @@ def page(
     return [*shown, *(of_user(tx, row, now) for row in rows)], len(first) + total
 
 
-def get(tx: Tx, person: Person, key: str, now: datetime) -> PackageException:
+def get(tx: Tx, person: Person, key: str, now: datetime, target_id: str = "") -> PackageException:
     """Return a hold of either kind. Raises NotFound."""
+    if target_id:
+        return _of_suspect(_suspect_on(tx, person, key, target_id))
     if suspect := _suspect(tx, person, key):
         return _of_suspect(suspect)
     return of_user(tx, hold_admin.visible(tx, person, key), now)
@@ -52,9 +55,30 @@ def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | Pa
         return hold_admin.remove(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
     failure_history.release(tx, suspect.team_id, (suspect.package, suspect.version), suspect.undone_on)
+    return _released(tx, suspect, now)
+
+
+def release_for(tx: Tx, person: Person, key: str, target_id: str, now: datetime) -> PackageException:
+    """Release a suspect for one guest or agent; it stays held for the others. Raises NotFound, Forbidden."""
+    suspect = _suspect_on(tx, person, key, target_id)
+    person.require(suspect.team_id, "operator", "patch")
+    for place in suspect.targets:
+        failure_history.allow(tx, suspect.team_id, place, (suspect.package, suspect.version))
+    return _released(tx, suspect, now, target=target_id)
+
+
+def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect:
+    if suspect := _suspect(tx, person, key):
+        for place, target in suspect.targets.items():
+            if _key(target) == target_id:
+                return replace(suspect, targets={place: target})
+    raise NotFound("No such suspect is held for this target; 'nanny-ops hold list' shows all.", field="target_id")
+
+
+def _released(tx: Tx, suspect: HeldSuspect, now: datetime, **more: str) -> PackageException:
     held = _of_suspect(suspect)
     detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
-    audit.note(tx, "exception.remove", key, now, suspect.team_id, **detail)
+    audit.note(tx, "exception.remove", suspect.id, now, suspect.team_id, **detail, **more)
     return replace(held, active=False, removed_at=stamp(now), release_command="")
 
 

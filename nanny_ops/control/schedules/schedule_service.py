@@ -77,9 +77,14 @@ def create(
     if night is not None:
         request, checked = replace(request, window=own_window.save(tx, person, None, night, now)), None
     schedule, _ = draft(tx, person, "", request, now, checked)
+    return add(tx, schedule, now, sets_time=night is not None)
+
+
+def add(tx: Tx, schedule: Schedule, now: datetime, *, sets_time: bool) -> Schedule:
+    """Store a draft, and plan its next run."""
     schedule_store.add(tx, schedule)
-    SCHEDULES.log(tx, schedule, "create", "created", now, mode=request.policy.mode)
-    return _covering(tx, advance(tx, schedule, now, sets_time=night is not None), now)
+    SCHEDULES.log(tx, schedule, "create", "created", now, mode=schedule.definition.policy.mode)
+    return _covering(tx, advance(tx, schedule, now, sets_time=sets_time), now)
 
 
 def change(

@@ -73,7 +73,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     _end_failed(tx, schedule, now)
     if blocked := blockage(tx, schedule):
         return blocked
-    earlier = _unfinished(tx, schedule)
+    earlier = unfinished(tx, schedule)
     if earlier is not None and _gives_way(tx, schedule, earlier, now):
         earlier = None
     held = offline_order.place(tx, schedule, run, now)
@@ -98,7 +98,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
 
 def blockage(tx: Tx, schedule: Schedule) -> Started | None:
     """Return the result of opening a window while earlier work is halted or paused; None if none is."""
-    earlier = _unfinished(tx, schedule)
+    earlier = unfinished(tx, schedule)
     if earlier is not None and (state := _state(tx, earlier)) in STOPPED and not is_replaced(tx, schedule, earlier):
         return Started("blocked", earlier.id, f"{earlier.id} is {state}; resume or abort it.")
     return None
@@ -113,7 +113,7 @@ def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetim
         return ask_at
     schedule_store.change(tx, schedule, prepared_for=schedule.next_at)
     _end_failed(tx, schedule, now)
-    if _unfinished(tx, schedule) is None:
+    if unfinished(tx, schedule) is None:
         with suppress(NannyError):  # tried again and reported when the window opens
             _start_rollout(tx, schedule, now)
     return None
@@ -121,7 +121,7 @@ def request_early_approval(tx: Tx, schedule: Schedule, now: datetime) -> datetim
 
 def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
     """Notify unfinished work that ``run`` is open, or that no run is."""
-    order = _unfinished(tx, schedule)
+    order = unfinished(tx, schedule)
     if order is not None and order.kind == "maintenance":
         maintenance_kind.set_deadline(tx, order.id, run.end_at if run else now, now)
     elif order is not None:
@@ -130,7 +130,7 @@ def follow(tx: Tx, schedule: Schedule, run: Run | None, now: datetime) -> None:
 
 def withdraw_unstarted(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Abort a rollout that was planned ahead and has not started, since its schedule has changed."""
-    order = _unfinished(tx, schedule)
+    order = unfinished(tx, schedule)
     if (
         order
         and (order.kind, order.status) == ("rollout", Status.PENDING)
@@ -147,7 +147,7 @@ def abort(tx: Tx, schedule: Schedule, now: datetime) -> None:
 
 def is_running(tx: Tx, schedule: Schedule, run: Run) -> bool:
     """Return whether the work of an open run is in progress."""
-    order = _unfinished(tx, schedule)
+    order = unfinished(tx, schedule)
     if order is not None and _state(tx, order) not in STOPPED:
         return order.status == Status.PENDING or _state(tx, order) != "waiting"
     return bool(offline_schedule_store.open_orders(tx, run))
@@ -201,7 +201,7 @@ def _are_all_left_alone(tx: Tx, schedule: Schedule, now: datetime) -> bool:
 
 
 def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
-    if (earlier := _unfinished(tx, schedule)) is None or not is_replaced(tx, schedule, earlier):
+    if (earlier := unfinished(tx, schedule)) is None or not is_replaced(tx, schedule, earlier):
         return
     run = RolloutRun.load(tx, earlier, now)
     for target in rollout_store.in_state(tx, run.progress, "failed"):  # an earlier release has recorded nothing
@@ -223,7 +223,8 @@ def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) 
     return rollout_kind.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
 
 
-def _unfinished(tx: Tx, schedule: Schedule) -> StoredOrder | None:
+def unfinished(tx: Tx, schedule: Schedule) -> StoredOrder | None:
+    """Return the rollout or maintenance of a schedule that has not ended."""
     if (progress := rollout_store.open_of_schedule(tx, schedule.id)) is not None:
         return order_store.find(tx, progress.operation_id)
     order = order_store.find(tx, key) if (key := schedule_run_store.last_order(tx, schedule.id)) else None

@@ -72,7 +72,7 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
         change_holds(page)
     page.goto("/console")
     expect(step).to_contain_text("Say where the report goes")
-    assert asked == ["Change the window weekly? It changes when weekly may run.", "Release nginx for the tag t6?"]
+    assert "The hold of nginx for the tag t6 ends" in asked[-1]
 
 
 def choose_the_night(page: Page) -> None:

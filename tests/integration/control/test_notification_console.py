@@ -122,4 +122,5 @@ def test_mail_target_added_in_the_console_receives_the_report(
     page.on("dialog", lambda dialog: questions.append(dialog.message))
     page.get_by_role("button", name="Remove").click()
     page.get_by_text("Removed mail.").wait_for()
-    assert questions == ["Remove mail? Nothing more is sent to ops@example.com."]
+    (question,) = questions
+    assert "The notification mail to ops@example.com is deleted" in question

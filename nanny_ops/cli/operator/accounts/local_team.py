@@ -1,7 +1,11 @@
 """Manage teams directly in the local database, also before the first ``serve``; needs access to its directory."""
 
+from contextlib import nullcontext
+
 from nanny_ops.cli.operator.accounts.local_user import LocalUsers
+from nanny_ops.client.call import segment
 from nanny_ops.control.accounts import team_key
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.admin import account
 from nanny_ops.control.admin import team as admin_team
 from nanny_ops.control.db.database import Tx
@@ -53,7 +57,8 @@ class LocalTeams(LocalUsers):
             person = account.local(tx)
             return admin_team.to_response(person, admin_team.remove(tx, person, team, outputs, now(), purge=purge))
 
-        return self.within(step)
+        with self.losing("DELETE", f"teams/{segment(team)}?purge={purge}"):
+            return self.within(step)
 
     def members(self, team: str, limit: int) -> list[Member]:
         """List the members of a team. Raises NotFound."""
@@ -62,13 +67,15 @@ class LocalTeams(LocalUsers):
     def join_team(self, team: str, email: str, role: str) -> Member:
         """Give an account a role in a team. Raises NotFound, Conflict."""
         request = MemberRequest(role=role)  # type: ignore[arg-type]  # validated by the command
-        return self.within(lambda tx: admin_team.set_member(tx, account.local(tx), team, email, request, now())[0])
+        with self.losing("PUT", _member(team, email), role=role):
+            return self.within(lambda tx: admin_team.set_member(tx, account.local(tx), team, email, request, now())[0])
 
     def leave_team(self, team: str, email: str, *, end_left_behind: bool = False) -> Member:
         """Remove an account from a team. Raises NotFound, Conflict."""
-        return self.within(
-            lambda tx: admin_team.remove_member(tx, account.local(tx), team, email, now(), ends=end_left_behind)
-        )
+        with self.losing("DELETE", f"{_member(team, email)}?end_left_behind={end_left_behind}"):
+            return self.within(
+                lambda tx: admin_team.remove_member(tx, account.local(tx), team, email, now(), ends=end_left_behind)
+            )
 
     def team_key(self, team: str, *, renew: bool = False) -> TeamKey:
         """Return the SSH key of a team's playbooks, created if there is none. Raises NotFound, Conflict."""
@@ -79,4 +86,13 @@ class LocalTeams(LocalUsers):
                 return team_key.renew(tx, person, team, self.settings, now())
             return team_key.get_public_key(tx, person, team, self.settings) or team_key.make(tx, person, team, now())
 
-        return self.within(step)
+        with self.losing("POST", f"teams/{segment(team)}/ssh-key") if renew else nullcontext():
+            return self.within(step)
+
+    def get_person(self, tx: Tx) -> Person:
+        """Return root in all teams, since these commands name their team."""
+        return account.local(tx)
+
+
+def _member(team: str, email: str) -> str:
+    return f"teams/{segment(team)}/members/{segment(email)}"

@@ -2,10 +2,13 @@
 
 import os
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import asdict, replace
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Literal, Self, TypeVar
 
+from nanny_ops.cli.terminal import losses
+from nanny_ops.client.call import segment
 from nanny_ops.control.accounts import second_factor, sessions, tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
@@ -13,8 +16,12 @@ from nanny_ops.control.admin import account, planes
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.losses import copies, forecast
+from nanny_ops.control.losses.describe import access as access_losses
+from nanny_ops.control.losses.describe.context import Context
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
+from nanny_ops.protocol.loss import Loss, LossRequest, SavedCopy
 from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.token import TokenRequest
 from nanny_ops.protocol.user import LeftBehind, User, UserChange, UserRequest
@@ -75,11 +82,12 @@ class LocalUsers:
     def change_user(self, user_id: str, wanted: Mapping[str, Any], *, end_left_behind: bool = False) -> User:
         """Change an account. Raises NotFound, Conflict."""
         change = UserChange(**wanted)
-        return self.within(
-            lambda tx: self._shown(
-                tx, account.change(tx, self.get_person(tx), user_id, change, now())[0], ends=end_left_behind
+        with self.losing("PATCH", f"users/{user_id}?end_left_behind={end_left_behind}", **wanted):
+            return self.within(
+                lambda tx: self._shown(
+                    tx, account.change(tx, self.get_person(tx), user_id, change, now())[0], ends=end_left_behind
+                )
             )
-        )
 
     def set_password(self, user_id: str, password: str, _current: str = "") -> bool:
         """Set a password; with access to the database the current one is not needed.
@@ -87,13 +95,17 @@ class LocalUsers:
         Raises NotFound, ValidationFailed.
         """
         hashed = users.hash_password(password)
-        self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
+        with self.losing("PUT", f"users/{user_id}/password"):
+            self.within(lambda tx: account.set_password(tx, self.get_person(tx), user_id, hashed, now()))
         return True
 
     def reset_second_factor(self, email: str) -> bool:
         """Remove an account's second factor; return whether it had one. The API has no such call. Raises NotFound."""
         user_id = self.user(email).id
-        return self.within(lambda tx: second_factor.reset(tx, account.visible(tx, self.get_person(tx), user_id), now()))
+        with losses.announced(self.within(lambda tx: access_losses.second_factor(tx, user_id, email))):
+            return self.within(
+                lambda tx: second_factor.reset(tx, account.visible(tx, self.get_person(tx), user_id), now())
+            )
 
     def remove_user(self, user_id: str, *, end_left_behind: bool = False) -> User:
         """Remove an account. Raises NotFound, Conflict."""
@@ -104,11 +116,33 @@ class LocalUsers:
             account.remove(tx, person, user_id, now())
             return account.with_left_behind(tx, person, shown, now(), ends=end_left_behind)
 
-        return self.within(step)
+        with self.losing("DELETE", f"users/{user_id}?end_left_behind={end_left_behind}"):
+            return self.within(step)
 
     def end_left_behind(self, user_id: str) -> list[LeftBehind]:
         """Revoke the tokens and pause the schedules that an account has left behind."""
-        return self.within(lambda tx: account.end_left_behind(tx, self.get_person(tx), user_id, now()))
+        with self.losing("POST", f"users/{segment(user_id)}/end-left-behind"):
+            return self.within(lambda tx: account.end_left_behind(tx, self.get_person(tx), user_id, now()))
+
+    def saved_copies(self, limit: int) -> list[SavedCopy]:
+        """Return the copies that can be restored, newest first."""
+        return self.within(lambda tx: copies.listed(tx, self.get_person(tx), now())[:limit])
+
+    def restore_copy(self, key: str) -> SavedCopy:
+        """Bring an object back as it was. Raises NotFound, Conflict."""
+        with self.losing("POST", f"saved-copies/{segment(key)}/restore"):
+            return self.within(lambda tx: copies.restore(tx, self.get_person(tx), key, now()))
+
+    def losing(
+        self, method: Literal["POST", "PUT", "PATCH", "DELETE"], path: str, **body: Any
+    ) -> AbstractContextManager[None]:
+        """Surround an act with the losses of the request to the API that does the same."""
+        request = LossRequest(method=method, path=f"/api/{path}", body=body)
+
+        def describe(tx: Tx) -> list[Loss]:
+            return forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request)).keep(tx, now())
+
+        return losses.announced(self.within(describe))
 
     def _shown(self, tx: Tx, user: user_store.User, *, ends: bool = False) -> User:
         return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)

@@ -117,7 +117,7 @@ def key(
     team: Annotated[
         str, typer.Argument(metavar="[TEAM]", help="Name or id; by default --team, or your only team.")
     ] = "",
-    renew: Annotated[bool, typer.Option("--renew", help="Replace the key; the old one is deleted at once.")] = False,
+    renew: Annotated[bool, typer.Option("--renew", help="Replace the key; the old one is no longer used.")] = False,
     as_json: AsJson = False,
     local: Local = False,
 ) -> None:

@@ -85,10 +85,10 @@ def _held_for(client: Client, holds: list[PackageException], where: str) -> list
         return found
     with suppress(NotFound):
         guest = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")
-        # A suspect that is held on several guests has only their names.
+        # A suspect that is held on several guests has only the first names, as in "a, b and 3 more".
         of_several = [hold for hold in holds if hold.version and hold.scope == "fleet"]
         found = [hold for hold in holds if hold.guest_id == guest["id"]]
-        return found + [hold for hold in of_several if guest["name"] in _places(hold)]
+        return found + [hold for hold in of_several if {guest["name"], "more"} & set(_places(hold))]
     with suppress(NotFound):
         agent_id = find_agent(client, where)["agent_id"]
         return [hold for hold in holds if hold.agent_id == agent_id]
@@ -127,7 +127,7 @@ def _choices(holds: list[PackageException]) -> str:
 def _exact_name(hold: PackageException, among: list[PackageException]) -> str:
     """Return the arguments that mean this hold, and no other."""
     rivals = [other for other in among if other.label == hold.label and SUBJECT(other) != SUBJECT(hold)]
-    if hold.version and hold.scope == "fleet":  # it ends for all its targets, so none of them should stand for it
+    if hold.version and hold.scope == "fleet":  # with one of its targets it would end only there
         return hold.id if rivals else shlex.quote(hold.label)
     place = _places(hold)[:1]
     if not place or any(place[0] in _places(other) for other in rivals):
@@ -171,7 +171,7 @@ Where = Annotated[
         "--guest",
         "--host",
         "--tag",
-        help="If it has several holds: the guest, host or tag; or team.",
+        help="Only for this guest, host or tag; or team.",
     ),
 ]
 
@@ -253,7 +253,7 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 def remove(exception: Key, where: Where = "") -> None:
     """Release a hold, also a suspect; running orders keep it."""
     with connect() as client:
-        *twins, ended = [client.remove_exception(key) for key in _hold_ids(client, exception, where)]
+        *twins, ended = [_release(client, key, where) for key in _hold_ids(client, exception, where)]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
     others = [hold for hold in active if hold.package == ended.package or _is_namesake(hold, ended.package)]
     if ended.version:
@@ -280,6 +280,26 @@ def print_affected_orders(changed: PackageException, effect: str) -> None:
     for order in changed.unreached:
         label = "an apply" if order.mode == "apply" else "a dry run"
         print(f"Too late for {order.operation_id}, {label} on {order.target} that is already running.", file=sys.stderr)
+
+
+def _release(client: Client, key: str, where: str) -> PackageException:
+    """End a hold; a suspect of several targets ends only for the one that is named."""
+    hold = client.exception(key) if where not in {"", "team"} else None
+    if hold is None or not hold.version or hold.scope != "fleet":
+        return client.remove_exception(key)
+    try:
+        target_id = pick(client.inventory("guests", ALL), where, GUEST_NAMES, "guest")["id"]
+    except NotFound:
+        target_id = find_agent(client, where)["agent_id"]
+    try:
+        return client.release_suspect(key, target_id)
+    except NotFound as error:
+        if error.field:
+            raise
+        raise Conflict(
+            f"A control plane before 0.6.0 can release {hold.label} only for all of {hold.applies_to}; "
+            f"upgrade it, or leave out {where}."
+        ) from error
 
 
 def _where(client: Client, tag: str, agent: str, guest: str) -> dict[str, str]:

@@ -15,6 +15,7 @@ from nanny_ops.cli.operator.server.recovery import restored_files, saved_files
 from nanny_ops.cli.operator.server.recovery.installation import Installation
 from nanny_ops.cli.operator.server.recovery.restored_files import BEFORE, Plan
 from nanny_ops.cli.operator.server.serve import bind
+from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import backup, planes
 from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
 from nanny_ops.control.app import open_database
@@ -25,6 +26,7 @@ from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text import clock
 from nanny_ops.protocol.text.clock import stamp
 
@@ -88,7 +90,7 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
         unpacked = backup.unpack(file, tree, as_service)
         _fits(settings, unpacked, file)
         planned = restored_files.plan(installation, unpacked, force=force)
-        with as_service():
+        with losses.announced(_replaced(settings, unpacked) if force else []), as_service():
             if unpacked.kind == "sqlite":
                 _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
             else:
@@ -124,6 +126,15 @@ def _scratch(installation: Installation, prefix: str, parent: Path) -> Iterator[
     finally:
         with installation.as_service():
             directory.cleanup()
+
+
+def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
+    text = f"The database loses all that was recorded after {manifest.made_at}: orders, reports, holds and accounts."
+    if manifest.kind != "sqlite":
+        return [Loss(code="database", text=text, final=True)]
+    present = settings.data_dir / DATABASE["sqlite"]
+    kept = f"It is kept as {present}{BEFORE}, until the next restore."
+    return [Loss(code="database", text=f"{text} {kept}", names=[str(present)])] if present.exists() else []
 
 
 def _keep_from_running(settings: Settings) -> None:

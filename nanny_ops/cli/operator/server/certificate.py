@@ -3,6 +3,7 @@
 import grp
 import os
 import secrets
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -12,11 +13,13 @@ from typing import Annotated
 import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.terminal import losses
 from nanny_ops.cli.terminal.table import AsJson, show_one
 from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.admin.certificate import Pair
 from nanny_ops.errors import MachineError, SettingsError
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import now
 
 app = Noun("Make and show its certificate.")
@@ -43,7 +46,9 @@ def make(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be created.")] = False,
 ) -> None:
     """Create the CA and the certificate if they are missing, expire within a month or have other names."""
-    created = CertificateDirectory(directory, group).renew(name or [], now(), dry_run=dry_run)
+    files = CertificateDirectory(directory, group)
+    with losses.announced(files.lost_names(name) if name and not dry_run else []):
+        created = files.renew(name or [], now(), dry_run=dry_run)
     typer.echo("\n".join(created) or "Nothing to do.")
     if created and restart and not dry_run:
         done = run(["systemctl", "try-restart", restart], timeout=RESTART_DEADLINE)
@@ -107,6 +112,17 @@ class CertificateDirectory:
                 # Include the authority, so that a user who confirms the fingerprint can also trust later certificates.
                 self._write("cert.pem", fresh.certificate + authority.certificate, 0o644)
         return messages
+
+    def lost_names(self, names: Sequence[str]) -> list[Loss]:
+        """Return the loss of the present certificate's names that are not among the new ones."""
+        present = self._read("cert.pem", "key.pem")
+        old = admin_certificate.names_of(present.certificate) if present and admin_certificate.matches(present) else []
+        gone = [name for name in old if name not in map(str.lower, names)]
+        if not gone:
+            return []
+        options = [f"--directory={self.directory}", f"--group={self.group}", *(f"--name={name}" for name in old)]
+        text = f"The certificate is no longer valid for {', '.join(gone)}; agents that use such a name are cut off."
+        return [Loss(code="names", text=text, names=gone, undo=f"nanny-ops certificate make {shlex.join(options)}")]
 
     def _renewal_reason(self, authority: Pair, names: Sequence[str], at: datetime) -> str:
         present = self._read("cert.pem", "key.pem")

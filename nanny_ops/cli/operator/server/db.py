@@ -13,15 +13,22 @@ from nanny_ops.cli.operator.server.recovery import installation, sign_in
 from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.support import credential, root_login, session, trusted_ca
 from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.terminal import losses
 from nanny_ops.cli.terminal.table import AsJson
 from nanny_ops.control.admin import planes
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db import schema
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
+from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import now
 
 app = Noun("Upgrade, back up and restore its database.")
+OLD_KEY = Loss(
+    code="secret_key",
+    text="Without the earlier secret key all sessions end, agents without a static token must register again, and "
+    "the URLs of notifications and calendars, second factors and the teams' SSH keys cannot be read.",
+)
 
 
 @app.callback()
@@ -58,7 +65,8 @@ def accept_key() -> None:
             typer.echo("With SQLite the control plane starts with any secret key; nothing was changed.")
             return
         prepare(opened)
-        others = opened.write_now(lambda tx: planes.accept_secret(tx, settings, now()))
+        with losses.announced([OLD_KEY]):
+            others = opened.write_now(lambda tx: planes.accept_secret(tx, settings, now()))
     finally:
         opened.close()
     typer.echo("The secret key is accepted." + (f" Give it also to {', '.join(others)}." if others else ""))

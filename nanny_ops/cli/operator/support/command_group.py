@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.support import ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
+from nanny_ops.cli.terminal.losses import CONSENT, Consent
 from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound
 
@@ -26,6 +27,7 @@ DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wid
 WIDENING_OPTIONS = frozenset({"--all", "--gone"})
 #: What a list contains, if that is not the plural of its noun.
 PLURALS = {
+    "nanny-ops undo": "saved copies",
     "nanny-ops cve accepted": "accepted risks",
     "nanny-ops hold proposals": "proposals",
     "nanny-ops audit list": "entries",
@@ -48,6 +50,8 @@ PLURALS = {
 #: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
 ARGUMENTS = "arguments"
 YES = ("--yes", "-y")
+#: The key of ``ctx.meta`` for a ``--yes`` that is no option of the command itself.
+AGREED = "agreed"
 #: The parameters of a command, by their heading in its help.
 Groups = dict[str, list[Any]]
 
@@ -192,17 +196,18 @@ class NounCommand(TyperCommand):
         return super().parse_args(ctx, args)
 
     def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:
-        """Return a line with ``--help`` for ``-h``, and without ``--yes`` if the command asks nothing.
+        """Return a line with ``--help`` for ``-h``, and without a ``--yes`` that only agrees to losses.
 
-        Where ``--apply`` exists, ``--yes`` stays a mistake: its user expects a change, and would get a dry run.
+        Where ``--apply`` is missing, ``--yes`` stays a mistake: its user expects a change, and would get a dry run.
         """
         params = self.get_params(ctx)
         line = typed_line.read(params, args)
         if line.unknown == "-h":
             return ["--help"]
-        if line.unknown in YES and "--apply" not in typed_line.options_of(params):
+        if line.unknown in YES and ("--apply" in args or "--apply" not in typed_line.options_of(params)):
             rest = args[line.unknown_at + 1 :]
             if args[line.unknown_at] in YES:  # and not --yes=no
+                ctx.meta[AGREED] = True
                 return self._with_habits(ctx, [*args[: line.unknown_at], *rest])
         return args
 
@@ -225,12 +230,15 @@ class NounCommand(TyperCommand):
         names = cache(_names)
         view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: empty_message(ctx))
         token = VIEW.set(view)
+        is_given = bool(ctx.params.get("yes") or ctx.meta.get(AGREED))
+        consent = CONSENT.set(Consent(is_given, is_quiet=bool(ctx.params.get("quiet"))))
         try:
             return super().invoke(ctx)
         except NotFound as error:
             raise type(error)(name_hint.with_hint(ctx, error.message), **error.details) from error
         finally:
             VIEW.reset(token)
+            CONSENT.reset(consent)
 
     def _print_full_help(self, ctx: Any, _param: Any, value: bool) -> None:
         if value and not ctx.resilient_parsing:

@@ -55,6 +55,7 @@ UNMOVED_TABLES = frozenset(
         "runs",
         "schedule_runs",
         "schedules",
+        "saved_copies",
         "saved_references",
         "scripts",
         "signing_keys",

@@ -4,7 +4,7 @@ import { show } from "./live.js";
 // Ticked rows stay selected while a filter hides them.
 const selected = new Set();
 const boxes = () => [...document.querySelectorAll("[data-select]")];
-let typing;
+let typing, agreed;
 
 function filter(form) {
   clearTimeout(typing);
@@ -36,14 +36,40 @@ function onInput({ target }) {
   }
 }
 
+async function lossesOf(form, submitter) {
+  const body = new URLSearchParams(new FormData(form, submitter));
+  body.set("_action", form.getAttribute("action"));
+  try {
+    return [...(await (await fetch("/console/losses", { method: "POST", body })).json()).lines];
+  } catch {
+    return ["The control plane has not said what this removes or replaces."];
+  }
+}
+
+// The control plane says what a form loses; the form is sent only after a yes.
+async function askFirst(form, submitter) {
+  const action = form.getAttribute("action");
+  form.ariaBusy = "true";
+  const lines = await lossesOf(form, submitter);
+  form.ariaBusy = null;
+  if (!form.isConnected || form.getAttribute("action") !== action) return; // the page was refreshed meanwhile
+  if (lines.length && !confirm([`${submitter?.textContent.trim() ?? "Go on"}?`, ...lines].join("\n\n"))) return;
+  agreed = form;
+  form.requestSubmit(submitter);
+  agreed = null;
+}
+
 function onSubmit(event) {
   const form = event.target, question = event.submitter?.dataset.confirm ?? form.dataset.confirm;
   if (event.defaultPrevented) return;
   if (form.matches("[data-filter]")) {
     event.preventDefault();
     filter(form);
-  } else if (form.ariaBusy || (question && !confirm(question))) {
+  } else if (form.ariaBusy || (question && form !== agreed && !confirm(question))) {
     event.preventDefault();
+  } else if (form.matches("[data-losses]") && form !== agreed && event.submitter?.value !== "preview") {
+    event.preventDefault();
+    askFirst(form, event.submitter);
   } else if (form.matches("[method=post]")) {
     form.ariaBusy = "true";
     setTimeout(() => (form.ariaBusy = null), 3000); // a download leaves the page in place

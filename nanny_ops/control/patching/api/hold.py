@@ -105,6 +105,15 @@ async def delete_package_exception(exception_id: str, person: AsPerson, control:
     return await _with_reach(control, ended, now) if isinstance(ended, HeldPackage) else ended
 
 
+@router.delete("/{exception_id}/targets/{target_id}", responses=MISSING)
+async def release_suspect_for_target(
+    exception_id: str, target_id: str, person: AsPerson, control: Control
+) -> PackageException:
+    """Release a suspect for one guest or agent; it stays held for the others. Needs the role operator."""
+    now = control.clock()
+    return await control.database.write(lambda tx: hold_list.release_for(tx, person, exception_id, target_id, now))
+
+
 async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
     """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
     return await control.database.read(lambda tx: hold_list.of_user(tx, row, now, hold_admin.reach(tx, row, now)))

@@ -78,6 +78,8 @@ class FailureHistory:
     search: Search = field(default_factory=Search)
     #: Suspects that a user has released, until they are installed or break it again.
     released: list[Version] = field(default_factory=list)
+    #: Suspects that a user has released for this target alone, until they are installed or break it.
+    allowed: list[Version] = field(default_factory=list)
     #: The suspects that clones have proven guilty.
     guilty: list[Version] = field(default_factory=list)
     #: Those of them that have broken only a rehearsal, and never the target.
@@ -97,7 +99,7 @@ class FailureHistory:
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
-        return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released)
+        return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released or self.allowed)
 
     @property
     def suspects(self) -> list[Version]:
@@ -281,6 +283,13 @@ def release(tx: Tx, team_id: str, version: Version, undone_on: Place | None = No
         _put(tx, status, replace(own, undone=undone, undone_here_only=here_only))
 
 
+def allow(tx: Tx, team_id: str, place: Place, version: Version) -> None:
+    """Let one target install a suspect, which stays held for the others."""
+    status = patch_status_store.find(tx, *place) or Upkeep(*place, team_id)
+    own = of(status)
+    _put(tx, status, replace(own, allowed=[*own.allowed, version]))
+
+
 def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
     """Keep only the loss of a patch whose symptom has outlasted the rollback, so that its updates are not the cause."""
     status = patch_status_store.find(tx, *place)
@@ -372,6 +381,7 @@ def _after(
         failed_at_reboot=(is_searched and old.failed_at_reboot) or reading.was_rebooted(patch, reports[-1]),
         units=list(dict.fromkeys([*_units(reports), *(old.units if is_searched else ())]))[:MAX_UNITS],
         search=search.after_failure(reading.pool(tx, patch, ranking, changes)),
+        allowed=[version for version in old.allowed if version not in ranking.versions],
         released=[version for version in old.released if version not in ranking.versions],
     )
 
@@ -386,6 +396,7 @@ def _after_harmless(
         old,
         is_half_installed=old.is_half_installed and report.leaves_half_installed,
         released=[version for version in old.released if version[0] in pending],
+        allowed=[version for version in old.allowed if version[0] in pending],
         undone=[version for version in old.undone if version[0] in pending],
     )
     if old.loss is not None and old.loss.is_ended_by(report):
@@ -414,6 +425,7 @@ def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequen
         broke_clone=False,
         is_half_installed=report.leaves_half_installed,
         search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
+        allowed=[version for version in old.allowed if version not in failed],
         released=[version for version in old.released if version not in failed],
     )
 

@@ -63,6 +63,7 @@ class Suspects:
         """Return those of the versions that a target leaves."""
         own = self.of(place)
         held = set(own.held) | self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
+        held.difference_update(own.allowed)
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 
     def charge(self, place: Place, version: Version, *, is_stored: bool = False) -> str:

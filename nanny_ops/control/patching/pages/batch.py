@@ -85,7 +85,6 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
         return {
             "batch": shown,
             "ended": len(orders) - len(unfinished),
-            "open_names": [row.name for row in order_history.with_names(tx, unfinished[: terms.NAMED])],
             "changed": len(review.targets),
             "changed_names": [target.name for target in review.targets[: terms.NAMED]],
             "unscheduled": [target.name for target in review.targets if target.guest and target.guest.id in omitted],

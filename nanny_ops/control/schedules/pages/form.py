@@ -64,17 +64,23 @@ async def change_schedule(visit: AsVisit, schedule_id: str) -> Response:
     return await _submit(visit, old, await visit.request.form())
 
 
+async def read_definition(visit: Visit, old: Schedule | None, sent: FormData) -> schedule_api.ScheduleDefinition:
+    """Return the schedule that a form defines. Raises ValidationFailed."""
+    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(visit, old, sent))
+    body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
+    targets = await _targets(visit, old, sent)
+    apply = node_ticks.apply if body.maintenance else ticks.apply
+    select, exclude = apply(sent, targets, body.select, body.exclude)
+    body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())
+    if "careful" in sent:
+        body = parse(schedule_api.ScheduleDefinition, careful.completed(asdict(body)))
+    return body
+
+
 async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Response:
     person, control, dry = visit.person, visit.control, sent.get("step") != "save"
-    values = _when(sent, await _own_window(visit, old)) | schedule_fields.read(sent, _base(visit, old, sent))
     try:
-        body = parse(schedule_api.ScheduleDefinition, values | {"careful": False})
-        targets = await _targets(visit, old, sent)
-        apply = node_ticks.apply if body.maintenance else ticks.apply
-        select, exclude = apply(sent, targets, body.select, body.exclude)
-        body = replace(body, select=select, exclude=exclude, all=body.all or select == Select())
-        if "careful" in sent:
-            body = parse(schedule_api.ScheduleDefinition, careful.completed(asdict(body)))
+        body = await read_definition(visit, old, sent)
         if old is None:
             done = await schedule_api.create_schedule(body, person, control, Response(), dry)
         else:
@@ -83,7 +89,7 @@ async def _submit(visit: Visit, old: Schedule | None, sent: FormData) -> Respons
         raise _in_terms_of_form(error, sent) from None
     if not dry:
         return visit.redirect(f"/console/schedules/{done.id}", _notice(done))
-    sent = _with_selection(sent, targets, done)
+    sent = _with_selection(sent, await _targets(visit, old, sent), done)
     visit.request.state.refused = FormState(sent)
     return await _render(visit, old, sent, done)
 

@@ -50,7 +50,7 @@ async def add_window(visit: AsVisit) -> Response:
     """Show when a new window opens, or store it."""
     sent = await visit.request.form()
     visit.person.team_for("operator", "patch", window_fields.text(sent, "team_id"))
-    body = _read(visit, None, sent)
+    body = read_definition(visit, None, sent)
     if sent.get("step") != "save":
         return await _preview(visit, None, body, sent)
     added = await window_api.create_window(body, visit.person, visit.control, Response())
@@ -70,7 +70,7 @@ async def change_window(visit: AsVisit, window_id: str) -> Response:
     """Show when a changed window opens, or store it."""
     sent, old = await visit.request.form(), await window_api.get_window(window_id, visit.person, visit.control)
     visit.person.require(old.team_id, "operator", "patch")
-    body = _read(visit, old, sent)
+    body = read_definition(visit, old, sent)
     if sent.get("step") != "save":
         return await _preview(visit, old, body, sent)
     changed = await window_api.replace_window(old.id, body, visit.person, visit.control)
@@ -90,7 +90,8 @@ def _base(visit: Visit, old: Window | None) -> WindowRequest:
     return old or window_fields.usual(str(console_view.zone_of(visit.request)))
 
 
-def _read(visit: Visit, old: Window | None, sent: FormData) -> window_api.WindowDefinition:
+def read_definition(visit: Visit, old: Window | None, sent: FormData) -> window_api.WindowDefinition:
+    """Return the window that a form defines."""
     base = _base(visit, old)
     kept = {field.name: value for field in fields(WindowRequest) if (value := asdict(base)[field.name])}
     named = {name: window_fields.text(sent, name, getattr(base, name)) for name in ("name", "description", "team_id")}

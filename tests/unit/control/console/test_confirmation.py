@@ -13,8 +13,16 @@ from tests.support.tree import PACKAGE
 POINTING = re.compile(r'"[A-Z][a-z]+ (?:[a-z]+ ){0,4}(?:this|these) [^"%?]*\?')
 
 
-def questions(page: str) -> list[str]:
-    return list(map(html.unescape, re.findall(r'data-confirm="(.*?)"', page, re.DOTALL)))
+def questions(console: TestClient, page: str) -> list[str]:
+    """Return the questions of a page's own, and those that the browser would fetch for its forms."""
+    found = list(map(html.unescape, re.findall(r'data-confirm="(.*?)"', page, re.DOTALL)))
+    for action, attributes, inner in re.findall(
+        r'<form method="post" action="(.*?)"(.*?)>(.*?)</form>', page, re.DOTALL
+    ):
+        if "data-losses" in attributes:
+            fields = dict(re.findall(r'type="hidden" name="(.*?)" value="(.*?)"', inner))
+            found.append(" ".join(console.post("/console/losses", data=fields | {"_action": action}).json()["lines"]))
+    return list(filter(None, found))
 
 
 def test_no_template_asks_about_this_or_these() -> None:
@@ -32,15 +40,15 @@ def test_questions_have_the_names(fleet: TestClient, plain_log: None) -> None:
         "guests/guest-102": "db1 (102 on pve1)",
         "agents/a1": "pve1 (a1)",
         f"users/{user}": "op@example.com",
-        f"orders/{place_patch(fleet, 'apply')}": "patch of web1",
+        f"orders/{place_patch(fleet, 'apply')}": "patch order of web1",
     }.items():
-        asked = questions(admin.get(f"/console/{path}").text)
+        asked = questions(admin, admin.get(f"/console/{path}").text)
         assert asked, path
         assert [question for question in asked if name not in question] == []
 
 
 def test_a_batch_names_its_guests(console: TestClient, fleet: TestClient) -> None:
     batch = submit(console, "/console/guests", "/console/batches", guest="guest-100")
-    assert questions(batch.text) == ["Cancel the open orders for web1?"]
+    assert questions(console, batch.text) == ["The open orders for 1 target (web1) are cancelled."]
     Reporter(fleet).finish(fleet.get("/api/patches").json()["items"][0]["id"], "zlib")
-    assert "1 package on web1" in questions(console.get(batch.url).text)[0]
+    assert "1 package on web1" in questions(console, console.get(batch.url).text)[0]

@@ -11,7 +11,7 @@ from tests.support.operator_client import sign_in_as
 from tests.support.routers import CONSOLE_ROUTES
 
 #: What nobody looks for: parts of pages, the way in, and the account menu, which is on every page.
-NOT_OFFERED = re.compile(r"/console/(live|static/.*|search\.json|{path:path}|sign-in.*|sign-out|theme|scope)")
+NOT_OFFERED = re.compile(r"/console/(live|losses|static/.*|search\.json|{path:path}|sign-in.*|sign-out|theme|scope)")
 OFFERED = [route for route in CONSOLE_ROUTES if not NOT_OFFERED.fullmatch(route.path)]
 
 

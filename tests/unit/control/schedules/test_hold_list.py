@@ -388,3 +388,30 @@ def test_a_proven_cause_leaves_no_doubt_until_a_newer_version_is_offered(sim: Pa
     sim.publish("cart")
     sim.check()
     assert "In doubt: shop." in cli("schedule", "preview", schedule).output
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("released", ["shop", "wiki"])
+def test_a_suspect_that_is_released_for_one_guest_stays_held_for_the_others(
+    fleet: TestClient, now: datetime, cli: Cli, released: str
+) -> None:
+    database, names = fleet.app.state.control.database, ("shop", "wiki", "zoo")
+    database.write_now(lambda tx: tx.connection.execute(delete(guests)))
+    sim = PackagedFleet(database, now, {name: ["cart"] for name in names})
+    sim.publish("cart", breaks=names)
+    sim.schedule()
+    sim.check()
+    sim.run(6 * 3600)
+    before = {name: len(sim.guests[name].rollbacks) for name in names}
+    assert cli("hold", "remove", "cart", "--guest", released).exit_code == 0
+    assert suspects(fleet)[0]["applies_to"] == ", ".join(name for name in names if name != released)
+    next_night(sim)
+    assert [name for name in names if len(sim.guests[name].rollbacks) > before[name]] == [released]
+    assert suspects(fleet)[0]["applies_to"] == ", ".join(names)
+
+
+def test_suspects_and_reports_outlive_their_schedule(held: PackagedFleet, fleet: TestClient) -> None:
+    before = suspects(fleet), fleet.get("/api/reports").json()["items"]
+    assert all(before)
+    fleet.delete(f"/api/schedules/{fleet.get('/api/schedules').json()['items'][0]['id']}").raise_for_status()
+    assert (suspects(fleet), fleet.get("/api/reports").json()["items"]) == before

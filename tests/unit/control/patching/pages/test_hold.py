@@ -3,6 +3,7 @@
 from fastapi.testclient import TestClient
 
 from tests.support.operator_client import submit
+from tests.unit.control.console.test_confirmation import questions
 
 PAGE = "/console/guests/guest-100"
 
@@ -29,10 +30,11 @@ def test_a_pattern_without_a_known_package_is_held_with_a_hint(console: TestClie
 
 def test_the_list_adds_changes_and_releases(console: TestClient, fleet: TestClient) -> None:
     page, path = "/console/holds", "/api/package-exceptions?active=true"
-    assert "Release nginx for the tag web?" in submit(console, page, page, package="nginx", reason="a", tag="Web").text
+    added = submit(console, page, page, package="nginx", reason="a", tag="Web").text
+    assert "The hold of nginx for the tag web ends" in questions(console, added)[0]
     body = {"package": "zlib", "reason": "b", "scope": "guest", "guest_id": "guest-100"}
     old = fleet.post("/api/package-exceptions", json=body | {"expires_at": "2030-01-07T12:00:00Z"}).json()
-    assert "Release zlib for web1?" in console.get(page).text
+    assert "The hold of zlib for web1 ends" in " ".join(questions(console, console.get(page).text))
     change = f"{page}/{old['id']}/change"
     assert "must be in the future" in submit(console, page, change, reason="c", expires_at="2020-01-01").text
     assert "is changed" in submit(console, page, change, reason="c", expires_at="2030-01-07").text

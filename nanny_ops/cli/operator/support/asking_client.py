@@ -1,0 +1,50 @@
+"""The client of all commands. It names the losses of each request, so that no command has to think of it."""
+
+from collections.abc import Mapping
+from typing import Any, cast
+from urllib.parse import urlencode
+
+import httpx
+
+from nanny_ops.cli.terminal import losses
+from nanny_ops.client import Client
+from nanny_ops.errors import Forbidden, NannyError, NotFound, Unauthorized
+from nanny_ops.protocol.logic import losing_acts
+from nanny_ops.protocol.loss import Loss, LossRequest
+
+#: Fields that say nothing about a loss, and are sent only once.
+SECRETS = frozenset({"password", "current_password", "code"})
+
+
+class AskingClient(Client):
+    """Asks the control plane what a request loses before it sends that request."""
+
+    def _send(self, method: str, path: str, **parts: Any) -> httpx.Response:
+        if method == "GET":
+            return super()._send(method, path, **parts)
+        body = parts["body"] if isinstance(parts.get("body"), Mapping) else {}
+        request = LossRequest(
+            method=cast("Any", method),
+            path=f"{path}?{urlencode(parts['query'])}" if parts.get("query") else path,
+            body={name: value for name, value in body.items() if name not in SECRETS},
+            keep=True,
+        )
+        with losses.announced(self._losses_of(request) if losing_acts.find(request) else []):
+            return super()._send(method, path, **parts)
+
+    def _losses_of(self, request: LossRequest) -> list[Loss]:
+        """Return the losses. No error ends the command here: its message and exit code are those of the request."""
+        try:
+            found = self.losses(request)
+        except (Unauthorized, Forbidden) as error:
+            return [_unknown(error.message, asks=False)]
+        except NotFound:
+            return [_unknown("The control plane is older than 0.6.0.", asks=True)]
+        except NannyError as error:
+            return [_unknown(error.message, asks=True)]
+        return [_unknown(found.refusal, asks=False)] if found.refusal else found.losses
+
+
+def _unknown(reason: str, *, asks: bool) -> Loss:
+    text = f"It is not known what this removes or replaces, and no copy is kept. {reason}"
+    return Loss(code="unknown", text=text, asks=asks)

@@ -1,0 +1,91 @@
+"""Whether a person has typed this command at a shell's prompt. In doubt the answer is no: a script must never block.
+
+A terminal proves nothing, since a script that is started from one has it too. But only an interactive shell makes each
+command the leader of the foreground process group. Behind ``pct exec`` or ``ssh -t`` the shell cannot be seen.
+"""
+
+import os
+import resource
+import sys
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path, PurePath
+
+#: Set by ``nanny-ops-admin``, which can see the shell, for the command that it starts as a service.
+VARIABLE = "TYPED_BY_PERSON"
+SHELLS = frozenset({"bash", "zsh", "fish", "dash", "ash", "sh", "ksh", "mksh", "tcsh", "csh"})
+#: Options of a shell whose value is no script.
+WITH_VALUE = frozenset({"--rcfile", "--init-file", "-o", "-O"})
+#: Children that have ended before this program began were those of a shell that has replaced itself with it.
+_HAD_CHILDREN = resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt > 0
+
+
+@dataclass(frozen=True)
+class Process:
+    """A process as ``/proc`` shows it."""
+
+    folder: Path
+    name: str
+    parent: int
+    leads_foreground: bool
+
+    @classmethod
+    def read(cls, pid: int) -> "Process":
+        """Return a process. Raises OSError."""
+        folder = Path("/proc", str(pid))
+        name, _, rest = (folder / "stat").read_text(errors="replace").partition("(")[2].rpartition(")")
+        _, parent, group, _, _, foreground, *_ = rest.split()
+        return cls(folder, name, int(parent), pid == int(group) == int(foreground))
+
+    def words(self, file: str) -> list[str]:
+        """Return the entries of ``cmdline`` or ``environ``. Raises OSError."""
+        return os.fsdecode((self.folder / file).read_bytes()).rstrip("\0").split("\0")
+
+    def runs(self, program: str) -> bool:
+        """Return whether that is its program, or the script of its interpreter."""
+        words = [word for word in self.words("cmdline") if not word.startswith("-")]
+        return PurePath(program).name in {PurePath(word).name for word in words[:2]}
+
+
+def is_person() -> bool:
+    """Return whether a person has typed this command, and can see and answer a question."""
+    if not all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr)):
+        return False
+    return os.environ.get(VARIABLE) == "1" or (not _HAD_CHILDREN and was_typed(os.getpid()))
+
+
+def was_typed(pid: int) -> bool:
+    """Return whether an interactive shell has started a process, directly or through sudo."""
+    try:
+        job = Process.read(pid)
+        parent = Process.read(job.parent)
+        if parent.name == "sudo" and not job.runs(os.environ.get("SUDO_COMMAND", "").partition(" ")[0]):
+            return False
+        while parent.name == "sudo":
+            job, parent = parent, Process.read(parent.parent)
+        return job.leads_foreground and _is_interactive(parent) and not _has_replaced_script(job, parent)
+    except OSError:  # no /proc, or a parent outside this container or of another user
+        return False
+
+
+def _is_interactive(shell: Process) -> bool:
+    words = shell.words("cmdline")
+    for before, word in pairwise(words):
+        if not word.startswith("-") and before not in WITH_VALUE:  # a script, or the text of -c
+            return False
+    return shell.name in SHELLS
+
+
+def _has_replaced_script(job: Process, shell: Process) -> bool:
+    """Look for traces of ``exec``, which ``bash -c`` also uses for its last command."""
+    if not (job.folder / "cwd").samefile(shell.folder / "cwd"):
+        return True
+    if shell.name not in {"bash", "zsh"}:
+        return False
+    # These shells end a command's environment with its name. A shell in between leaves its own name, or another order.
+    name, _, program = job.words("environ")[-1].partition("=")
+    return name != "_" or not job.runs(program)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if was_typed(os.getppid()) else 1)

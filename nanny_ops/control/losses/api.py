@@ -1,0 +1,73 @@
+"""What a request would lose, and the copies that undo it."""
+
+from typing import Annotated, Any
+from urllib.parse import unquote
+
+from fastapi import Body
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.console.form import parse
+from nanny_ops.control.http import agent_query
+from nanny_ops.control.http.caller import AsPerson
+from nanny_ops.control.http.page import Listed, Paging
+from nanny_ops.control.http.router import Router
+from nanny_ops.control.losses import copies, forecast
+from nanny_ops.control.losses.describe.context import Context
+from nanny_ops.control.schedules.api import schedule as schedule_api
+from nanny_ops.control.state import Control, State
+from nanny_ops.errors import BadRequest, Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.protocol.logic import losing_acts
+from nanny_ops.protocol.loss import Losses, LossRequest, SavedCopy
+from nanny_ops.protocol.schedule import Schedule
+
+router = Router(prefix="/api", tags=["losses"])
+EXAMPLES: dict[str, Any] = {"the removal of a schedule": {"value": {"method": "DELETE", "path": "/api/schedules/web"}}}
+REFUSED: dict[int | str, dict[str, Any]] = {
+    403: {"description": "The role does not allow it"},
+    404: {"description": "No such copy"},
+    409: {"description": "Its name is taken, or another schedule overlaps"},
+}
+
+
+@router.post("/losses")
+async def describe_losses(
+    body: Annotated[LossRequest, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
+) -> Losses:
+    """Say what another request would destroy or replace; it is never performed. Needs the role of that request."""
+    if not unquote(body.path).isprintable():
+        raise ValidationFailed("path: must not contain control characters.", field="path")
+    now = control.clock()
+    try:
+        draft = await _draft(control, person, body)
+        found = await agent_query.plan(
+            control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
+        )
+    except (BadRequest, Conflict, Forbidden, NotFound, ValidationFailed) as error:
+        return Losses(refusal=error.message)
+    if body.keep and found.original:
+        return Losses(losses=await control.database.write(lambda tx: found.keep(tx, now)))
+    return Losses(losses=found.losses)
+
+
+@router.get("/saved-copies")
+async def list_saved_copies(person: AsPerson, control: Control, paging: Paging) -> Listed[SavedCopy]:
+    """List the copies that the caller's roles may restore, newest first."""
+    found = await control.database.read(lambda tx: copies.listed(tx, person, control.clock()))
+    return paging.of(found[paging.offset :][: paging.limit], len(found))
+
+
+@router.post("/saved-copies/{copy_id}/restore", responses=REFUSED)
+async def restore_saved_copy(copy_id: str, person: AsPerson, control: Control) -> SavedCopy:
+    """Make an object as it was when the copy was kept; needs the role that may change the object."""
+    restored = await control.database.write(lambda tx: copies.restore(tx, person, copy_id, control.clock()))
+    control.bus.wake()
+    return restored
+
+
+async def _draft(control: State, person: Person, request: LossRequest) -> Schedule | None:
+    """Return the dry run of a schedule's change, which may have to fetch calendars."""
+    act, keys = losing_acts.find(request) or (None, [])
+    if act is not losing_acts.Act.CHANGE_SCHEDULE:
+        return None
+    definition = parse(schedule_api.ScheduleDefinition, request.body)
+    return await schedule_api.replace_schedule(keys[0], definition, person, control, dry=True)

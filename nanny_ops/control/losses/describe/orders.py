@@ -1,0 +1,191 @@
+"""What an order destroys or risks, and what stays undone when one is cancelled."""
+
+from dataclasses import replace
+
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.losses.describe.context import Context, Found, named
+from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import batches, prune
+from nanny_ops.control.patching.failure.failure_history import name_of
+from nanny_ops.control.patching.store import batch_store
+from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.loss import Loss
+from nanny_ops.protocol.maintenance import MaintenanceRequest
+from nanny_ops.protocol.operation import OPEN, AnyKind, Status
+from nanny_ops.protocol.patch_batch import BatchRequest
+from nanny_ops.protocol.prune import PruneRequest
+from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.text.plural import counted
+
+#: The kind of order that each route places, unless the body names it.
+KIND_OF_ROUTE = {"patches": "patch", "reboots": "reboot"}
+
+
+def remove_snapshots(context: Context) -> Found:
+    """Describe a removal of snapshots, by its dry run."""
+    limits = prune.Retention(context.settings.snapshot_keep, context.settings.snapshot_max_age_hours)
+    request = replace(context.body(PruneRequest), dry=True)
+    orders = prune.place(context.tx, context.person, request, limits, context.now)[0].orders
+    if names := [f"{order.guest}: {name}" for order in orders for name in order.snapshots]:
+        guests = named([order.guest for order in orders], "guest")
+        text = f"{counted(len(names), 'snapshot is', 'snapshots are')} deleted, and so the way back of {guests}."
+        yield Loss(code="snapshots", text=text, names=names, final=True)
+
+
+def place(context: Context, route: str) -> Found:
+    """Describe a single order: a patch without a way back, a reboot or a rollback."""
+    body = context.request.body
+    kind = KIND_OF_ROUTE.get(route) or body.get("kind")
+    if kind not in ("patch", "reboot", "rollback"):
+        return
+    request = context.body(order_kind.find(kind).request)
+    agent = order_service.get_agent(context.tx, context.person, request.agent_id)
+    order = order_service.draft_step(context.tx, context.person, kind, agent, request, context.now)
+    name = name_of(context.tx, order)
+    if kind == "patch":
+        if careful.lacks_protection(request.mode, request.protect):
+            yield _unprotected([name])
+    elif kind == "rollback":
+        yield _rolled_back(name, f"the snapshot {request.snapshot}")
+    else:
+        place = f" ({order.vmid} on {agent.hostname})" if order.vmid else ""
+        text = f"{name}{place} goes down for a reboot, which ends its programs and connections."
+        guests = [] if order.vmid else guests_of(context, agent.team_id, agent.id, only_running=True)
+        if guests:
+            text += f" That also stops {named(guests, 'running guest')}."
+        yield Loss(code="uptime", text=text, names=[name, *guests], final=True)
+
+
+def place_batch(context: Context) -> Found:
+    """Describe a batch that patches without a way back."""
+    request = replace(context.body(BatchRequest), dry=True)
+    if careful.lacks_protection(request.order.mode, request.order.protect):
+        planned = batches.plan(context.tx, context.person, request, "", context.now)
+        if names := sorted(target.name for target, _ in planned.orders):
+            yield _unprotected(names)
+
+
+def start_rollout(context: Context) -> Found:
+    """Describe a rollout that patches without a way back."""
+    request = context.body(RolloutRequest)
+    policy, team_id = request.policy, context.person.team_for("operator", "patch", request.team_id)
+    if careful.lacks_protection(policy.mode, policy.protect):
+        patching = selection.Patching(policy, context.now)
+        chosen = selection.choose(
+            context.tx, team_id, request.select, request.exclude, start_stopped=policy.start_stopped, patching=patching
+        )
+        if names := sorted(target.name for target in chosen.targets):
+            yield _unprotected(names)
+
+
+def start_maintenance(context: Context) -> Found:
+    """Describe a maintenance that patches nodes."""
+    request = context.body(MaintenanceRequest)
+    context.person.teams_for("operator", "patch")
+    if request.policy.mode == "apply":
+        yield _unprotected(list(request.nodes))
+
+
+def roll_back_upgrade(context: Context, key: str) -> Found:
+    """Describe the rollback of an upgrade that waits for a repair."""
+    yield _rolled_back(name_of(context.tx, _order(context, key)), "the snapshot before its upgrade")
+
+
+def release_target(context: Context, key: str) -> Found:
+    """Describe the release of a target on which an ended order may still be at work."""
+    order = _order(context, key)
+    if order.status not in OPEN and order.held_until is not None:
+        name = name_of(context.tx, order)
+        text = f"{name} is no longer kept from other orders, although the script of this one may still run there."
+        yield Loss(code="lock", text=text, names=[name], final=True)
+
+
+def cancel(context: Context, key: str) -> Found:
+    """Describe the cancelling of an order; one that has not started can simply be placed again."""
+    order = _order(context, key)
+    if order.status not in OPEN:
+        return
+    subject = f"of {name_of(context.tx, order)}" if order.agent_id else order.request.get("playbook", order.id)
+    has_started = order.status == Status.RUNNING
+    end = "is stopped, and what it has changed so far stays" if has_started else "will not run"
+    text = f"The {order_kind.find(order.kind).noun} {subject} {end}."
+    yield Loss(code="work", text=text, names=[order.id], final=has_started, asks=has_started)
+
+
+def cancel_batch(context: Context, key: str) -> Found:
+    """Describe the cancelling of a batch."""
+    batch = batches.visible(context.tx, context.person, key)
+    context.person.require(batch.team_id, "operator", "patch")
+    if orders := batch_store.open_orders(context.tx, batch.id, batches.MAX_TARGETS):
+        names = sorted(order.spec.name or order.target for order in orders)
+        running = sum(order.status == Status.RUNNING for order in orders)
+        text = f"The open orders for {named(names, 'target')} are cancelled."
+        if running:
+            text += f" {counted(running, 'order has', 'orders have')} started; what is installed so far stays."
+        yield Loss(code="work", text=text, names=names, final=bool(running), asks=bool(running))
+
+
+def cut_rollout(context: Context, key: str, action: str) -> Found:
+    """Describe the end of a rollout, or of its present ring."""
+    rollout = rollout_view.get(context.tx, context.person, _order(context, key).id)
+    if action not in rollout.actions:
+        return
+    left, _ = rollout_store.target_page(context.tx, rollout.id, batches.MAX_TARGETS, 0, "pending", None)
+    text = f"The rollout {rollout.name or rollout.id} ends"
+    if action == "skip-ring":
+        left = [target for target in left if target.ring == rollout.ring]
+        text = f"The present ring of the rollout {rollout.name or rollout.id} ends without its bake time"
+    if names := sorted(target.name for target in left):
+        text += f", and leaves {named(names, 'target')} unpatched"
+    yield Loss(code="work", text=f"{text}.", names=names, final=True)
+
+
+def abort_maintenance(context: Context, key: str) -> Found:
+    """Describe the end of a node maintenance."""
+    order = _order(context, key, "maintenance")
+    if order.status not in OPEN:
+        return
+    shown = order_kind.find(order.kind).to_response(order)
+    names = [node.name for node in shown.nodes]
+    if shown.request.policy.mode != "apply":
+        yield Loss(code="work", text=f"The plan for {named(names, 'node')} is not finished.", names=names, asks=False)
+        return
+    end = "after its running step, and all guests are migrated back"
+    if context.has_flag("force"):
+        end = "at once: guests stay where they are, and Ceph and HA stay as they are set"
+    yield Loss(code="work", text=f"The maintenance of {named(names, 'node')} ends {end}.", names=names, final=True)
+
+
+def guests_of(context: Context, team_id: str, agent_id: str, *, only_running: bool = False) -> list[str]:
+    """Return the names of the guests on an agent's node."""
+    names = []
+    for one in selection.all_candidates(context.tx, team_id):
+        if (
+            one.guest is None
+            or one.agent is None
+            or one.agent.id != agent_id
+            or one.guest.gone_at
+            or one.guest.template
+        ):
+            continue
+        if one.guest.status == "running" or not only_running:
+            names.append(one.name)
+    return sorted(names)
+
+
+def _order(context: Context, key: str, kind: AnyKind | None = None) -> StoredOrder:
+    order = order_service.get(context.tx, context.person, key, kind)
+    order_kind.find(order.kind).authorize(context.person, order.team_id)
+    return order
+
+
+def _unprotected(names: list[str]) -> Loss:
+    text = f"Updates are installed on {named(names, 'target')} without a snapshot or backup."
+    return Loss(code="way_back", text=text, names=names, final=True)
+
+
+def _rolled_back(name: str, snapshot: str) -> Loss:
+    return Loss(code="data", text=f"{name} loses all that it has written since {snapshot}.", names=[name], final=True)

@@ -1,0 +1,197 @@
+"""What the losses say, who is asked, and the way back."""
+
+import io
+from contextlib import suppress
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.node import main as node_main
+from nanny_ops.control.admin import account
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.losses import copies, originals
+from nanny_ops.control.losses import store as loss_store
+from nanny_ops.control.windows import window_service
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.window import WindowRequest
+from tests.support.operator_client import PASSWORD, csrf_of, sign_in_as, submit
+from tests.support.ports import free_port
+from tests.unit.control.batch_site import TEAM
+from tests.unit.control.losses.site import MAIL, QUESTION, Site
+
+WEEK = ("schedule add week sat 02:00 --exclude-vmid 100 --exclude vim", "window change week --blackout 2031-01-01")
+ME = f"notification add me {MAIL} a@example.com"
+
+
+def definitions(site: Site) -> dict[Any, Any]:
+    names = (
+        "name",
+        "request",
+        "paused_until",
+        "sealed",
+        "rules",
+        "enabled",
+        "ssh_private_key",
+        "password_hash",
+        "role",
+    )
+    tables = {"schedules", "windows", "notification_targets", "teams", "users", "memberships"}
+    return {key: [row.get(name) for name in names] for key, row in site.rows().items() if key[0] in tables}
+
+
+@pytest.mark.parametrize(
+    ("line", "lost"),
+    [
+        (
+            "schedule remove week",
+            {"excluded_targets": ["web1"], "excluded_packages": ["vim"], "blackouts": ["2031-01-01"]},
+        ),
+        ("schedule change week 03:30", {"days": []}),
+        ("window change week --clear-blackouts", {"blackouts": ["2031-01-01"]}),
+        ("notification change me --rule cves-monthly", {"rules": ["digest", "failures"]}),
+        (f"notification change me {MAIL} b@example.com", {"recipients": ["a@example.com"]}),
+        ("notification remove me", {"rules": ["digest", "failures"]}),
+        ("team key --renew", {}),
+        ("user remove --email bob@example.com", {"account": ["bob@example.com"]}),
+        ("team leave default --email bob@example.com", {"role": ["bob@example.com"]}),
+    ],
+)
+def test_a_script_is_told_the_loss_and_a_way_back_that_works(site: Site, line: str, lost: dict[str, list[str]]) -> None:
+    bob = "user add --email bob@example.com --role viewer --password-stdin"
+    site.must(*WEEK, "schedule pause week", ME, "team key", bob, answer=PASSWORD)
+    before = definitions(site)
+    done = site.must(line)
+    assert {loss.code: loss.names for loss in site.named if loss.code in lost} == lost
+    assert not any(loss.text in done.stdout for loss in site.named)
+    assert definitions(site) != before
+    site.undo(done)
+    assert definitions(site) == before
+
+
+@pytest.mark.parametrize(
+    ("made", "ended"),
+    [
+        ("hold add 'php*' --guest web1 --reason \"it's old\" --expires-at 2031-01-07", "hold remove 'php*'"),
+        ("guest exclude web1 --reason vendor --until 2031-01-07", "guest include web1"),
+        (
+            "supply add small --type lxc_shape --currency EUR --hourly-rate 2 --cores 1 --memory-gib 2",
+            "supply remove small",
+        ),
+        ("team add shop", "agent move pve1 --to shop --cluster"),
+        (
+            "certificate make --directory tls --group root --name a --name b",
+            "certificate make --directory tls --group root --name a",
+        ),
+    ],
+)
+def test_the_printed_command_makes_the_same_again(site: Site, made: str, ended: str) -> None:
+    first = site.must(made, ended)
+    site.undo(first)
+    assert site.must(ended).stderr == first.stderr
+
+
+def test_an_undo_can_be_undone(site: Site) -> None:
+    done = site.must(*WEEK, "schedule change week sun 04:00")
+    changed = definitions(site)
+    site.undo(site.undo(done))
+    assert definitions(site) == changed
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("is_old", [False, True])
+def test_asking_never_performs_the_act(site: Site, is_old: bool) -> None:
+    site.is_old, before = is_old, site.rows()
+    assert QUESTION in site.run("agent revoke pve1", "\n", as_person=True).stderr
+    assert site.rows() == before
+    assert site.run("agent revoke pve1", "y\n", as_person=True).exit_code == 0
+    assert site.rows()["agents", "a1"]["status"] == "revoked"
+
+
+@pytest.mark.parametrize("line", ["agent revoke pve1 --yes", "reboot run pve1 -y", "patch run --all --yes --apply"])
+def test_yes_skips_the_question_but_not_the_loss(site: Site, line: str) -> None:
+    done = site.run(line, as_person=True)
+    assert done.exit_code == 0
+    assert "web1" in site.named[0].names
+
+
+def test_a_dry_run_and_a_refused_command_name_no_loss(site: Site) -> None:
+    site.add_snapshot()
+    for line in ("snapshot prune --keep 0 --dry-run", "patch run --all", "schedule remove none", "team remove default"):
+        site.run(line, as_person=True)
+        assert site.named == [], line
+
+
+def test_a_copy_keeps_its_secrets_and_needs_the_role(site: Site) -> None:
+    site.api.post("/api/notifications", json={"name": "hook", "url": "http://127.0.0.1:1/hidden"}).raise_for_status()
+    assert "hidden" not in site.must("notification remove hook").output
+    (copy,) = site.api.get("/api/saved-copies").json()["items"]
+    assert copy["id"] in site.must("undo").stdout
+    for role, team, status in (("operator", TEAM, 403), ("operator", "other", 404)):
+        stranger = sign_in_as(site.api, role, team)
+        assert stranger.get("/api/saved-copies").json()["items"] == []
+        headers = {"X-CSRF-Token": csrf_of(stranger, "/console/guests")}
+        assert stranger.post(f"/api/saved-copies/{copy['id']}/restore", headers=headers).status_code == status
+
+
+def test_a_copy_is_kept_once_and_expires(database: Database, now: datetime) -> None:
+    root, request = (
+        database.read_now(account.local),
+        WindowRequest(name="sunday", cron="sun 02:00", duration_seconds=3600),
+    )
+    window = database.write_now(lambda tx: window_service.create(tx, root, request, now))
+    (key,) = {database.write_now(lambda tx: copies.keep(tx, originals.Window.read(tx, window.id), now)) for _ in "12"}
+    assert database.read_now(lambda tx: copies.read(tx, root, key, now + timedelta(days=29)))[1].name == "sunday"
+    later = now + timedelta(days=31)
+    with pytest.raises(NotFound):
+        database.write_now(lambda tx: copies.restore(tx, root, key, later))
+    assert database.write_now(lambda tx: loss_store.delete_old(tx, later)) == 1
+
+
+@pytest.mark.parametrize(
+    ("line", "action", "fields"),
+    [
+        ("schedule remove week", "schedules/week/delete", {}),
+        ("snapshot prune --guest web1 --keep 0", "prunes", {"guest_id": "guest-100"}),
+        ("notification change me --rule cves-monthly", "notifications/me", {"rules": "cves-monthly", "enabled": "on"}),
+    ],
+)
+def test_the_console_asks_with_the_lines_of_the_command(
+    site: Site, console: TestClient, line: str, action: str, fields: dict[str, str]
+) -> None:
+    site.add_snapshot()
+    site.must(*WEEK, ME)
+    asked = submit(console, "/console/guests", "/console/losses", _action=f"/console/{action}", **fields).json()[
+        "lines"
+    ]
+    assert asked
+    assert asked == site.must(line).stderr.splitlines()
+
+
+def test_a_restore_names_the_database_that_it_replaces(
+    site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name, value in (("DATA_DIR", tmp_path / "other"), ("BACKUP_DIR", tmp_path / "backups"), ("PORT", free_port())):
+        monkeypatch.setenv(f"NANNY_{name}", str(value))
+    file = site.must("db upgrade", "db backup").stdout.split()[0]
+    site.must("team add later --local")
+    assert QUESTION in site.run(f"db restore {file} --force", as_person=True).stderr
+    assert "later" in site.must("team list --local").stdout
+    site.must(f"db restore {file} --force")
+    assert [loss.code for loss in site.named] == ["database"]
+
+
+def test_unregister_names_the_lost_identity(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    identity = tmp_path / "token.json"
+    identity.write_text("{}")
+    line = ["unregister", "--url", "http://127.0.0.1:1", "--token-path", str(identity), "--state-dir", str(tmp_path)]
+    monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
+    site.is_person = True
+    with suppress(SystemExit):
+        node_main.main(line)
+    assert identity.exists()
+    assert node_main.main([*line, "--yes"]) == 0
+    assert not identity.exists()
+    assert [loss.code for loss in site.named] == ["identity", "identity"]
