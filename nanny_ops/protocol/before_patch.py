@@ -14,3 +14,5 @@ class BeforePatch:
     baseline: str = ""
     #: Whether the patch was rolled back, by its own job or by a later order.
     is_rolled_back: bool = False
+    #: Whether the check is a recheck within its window, which may restart the services of a lost function.
+    may_remedy: bool = False

@@ -197,6 +197,8 @@ class Watch:
     only_running: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Those of ``only_running`` that the target seems to be for, as opposed to the daemons of any system.
     unasked_applications: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: The services that it has restarted, since a function was lost.
+    restarted: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
 
     def facts(self) -> dict[str, str]:
         """Return what it has proven, for a list of fields."""

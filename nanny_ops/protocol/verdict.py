@@ -248,6 +248,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "A guest that uses it could not be checked after its restart.",
         "Check that the application in that guest works.",
     ),
+    "restarted_later": Code(
+        "warning",
+        "needed a later restart",
+        "It lost a function some time after its patch, and a restart has brought that back.",
+        "Check that it still serves, since the fault may return.",
+    ),
     "not_rechecked": Code(
         "warning",
         "not checked again",
@@ -459,11 +465,13 @@ class TargetVerdict:
         *,
         is_shown: bool = False,
         is_upgrade: bool = False,
+        guest: str = "",
     ) -> str:
         """Return what to do about its reasons; ``target`` is ``host`` or a guest such as ``lxc:101``.
 
         ``snapshot`` is that of its patch: empty if there is none, and None if unknown. Without it the advice names the
         guest, which means its newest snapshot. With ``is_shown`` the reader looks at the order, and is not sent there.
+        ``guest`` stands in commands in place of the VMID.
         """
         lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
         remedies = []
@@ -477,9 +485,9 @@ class TargetVerdict:
                 remedies.append("Check and repair it.")
             elif remedy and not (advises == "order" and is_shown):
                 remedies.append(remedy)
-        vmid, text = target.partition(":")[2], " ".join(dict.fromkeys(remedies))
-        text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or vmid}")
-        return text.replace("GUEST", vmid).replace("ORDER", order_id or "ORDER").replace("`", "'")
+        guest, text = guest or target.partition(":")[2], " ".join(dict.fromkeys(remedies))
+        text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or guest}")
+        return text.replace("GUEST", guest).replace("ORDER", order_id or "ORDER").replace("`", "'")
 
 
 def _capitalized(text: str) -> str:

@@ -270,7 +270,9 @@ def _with_baseline(plan: Plan | None, before_patch: BeforePatch | None) -> Plan 
     if plan is None or not plan.verifies or before_patch is None:
         return plan
     carried = CarriedBaseline(packed=before_patch.baseline) if before_patch.baseline else None
-    return replace(plan, carried=carried, after_rollback=before_patch.is_rolled_back)
+    return replace(
+        plan, carried=carried, after_rollback=before_patch.is_rolled_back, may_remedy=before_patch.may_remedy
+    )
 
 
 def _bare(finding: Finding, error: Rejected) -> Finding:

@@ -50,7 +50,11 @@ def for_check(tx: Tx, check: StoredOrder) -> BeforePatch | None:
     agent = agent_store.find(tx, check.agent_id)
     if agent is None:
         return None
-    return BeforePatch(baseline=_baseline_for(tx, patch, agent), is_rolled_back=_is_rolled_back(tx, patch))
+    return BeforePatch(
+        baseline=_baseline_for(tx, patch, agent),
+        is_rolled_back=_is_rolled_back(tx, patch),
+        may_remedy=check.request_as(PatchSpec).may_remedy,
+    )
 
 
 def _baseline_for(tx: Tx, patch: StoredOrder, agent: Agent) -> str:

@@ -67,6 +67,8 @@ class PatchSpec(PatchOptions):
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Whether it is the last look of its rollout at a target that has passed.
     is_recheck: bool = False
+    #: Whether that look may restart the services of a lost function.
+    may_remedy: bool = False
     client_round: ClientRound | None = None
     #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
     last: bool = False

@@ -1,6 +1,7 @@
 """The recheck: before the report of a run, each changed target is compared once more with its state before the patch.
 
-It only reads, so it needs no window, and what it finds is never rolled back: by then the guest has served for a while.
+Within the window it may restart the services of a lost function; outside it only reads. What it finds is never rolled
+back: by then the guest has served for a while.
 A target keeps its state meanwhile; ``waiting_since`` is set until the result is part of its verdict.
 """
 
@@ -107,9 +108,9 @@ def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay:
         child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
     except (Conflict, NoScriptForTarget, NotFound, ValidationFailed):
         return False
-    child = child.with_request(
-        replace(child.request_as(PatchSpec), verifies=verification.baseline_patch(run, target), is_recheck=True)
-    )
+    spec = replace(child.request_as(PatchSpec), verifies=verification.baseline_patch(run, target), is_recheck=True)
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
+    child = child.with_request(replace(spec, may_remedy=run.request.policy.undo_losses and current is not None))
     child = child.with_request(replace(child.spec, attempt=attempt))
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
     lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))

@@ -78,6 +78,8 @@ class Plan:
     #: With that: its state before, if the control plane has it, and whether the guest was rolled back to that state.
     carried: CarriedBaseline | None = None
     after_rollback: bool = False
+    #: Whether that check may restart the services of a lost function, as far as the patch itself was allowed to.
+    may_remedy: bool = False
     #: The rule by which a reboot and a further watch follow this job, which then need not see services stay up.
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Retention of this guest's nanny-ops snapshots after a successful job: maximum count, and maximum age in hours.
@@ -107,6 +109,7 @@ def for_dry_run(plan: Plan) -> Plan:
         verifies=plan.verifies,
         carried=plan.carried,
         after_rollback=plan.after_rollback,
+        may_remedy=plan.may_remedy,
         stall_seconds=plan.stall_seconds,
         backup_max_age_hours=plan.backup_max_age_hours,
         backup_storage=plan.backup_storage,

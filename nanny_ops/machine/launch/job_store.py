@@ -230,7 +230,7 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
     added |= {"clone_only": False, "carried": None, "after_rollback": False}
-    added |= {"undo_losses": False, "bind_snapshots": False}
+    added |= {"undo_losses": False, "bind_snapshots": False, "may_remedy": False}
     for name, default in added.items():
         if plan[name] == default:
             del plan[name]

@@ -15,7 +15,9 @@ from nanny_ops.protocol.before_patch import MAX_BASELINE
 
 
 def bounded(job: ScriptJob, policy: Policy, now: datetime) -> ScriptJob:
-    """Return a job whose carried baseline has the rights that the policy gives, whatever it claimed before."""
+    """Return a job whose later check has the rights that the policy gives, whatever it claimed before."""
+    if job.plan is not None and job.plan.may_remedy and policy.refuses_time(now, dry_run=False):
+        job = replace(job, plan=replace(job.plan, may_remedy=False))
     if job.plan is None or job.plan.carried is None:
         return job
     carried = _allowed(job, job.plan.carried.packed, policy, now)

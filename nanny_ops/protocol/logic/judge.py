@@ -340,6 +340,8 @@ def _of_recheck(recheck: OrderFacts, patch: OrderFacts) -> Iterator[VerdictReaso
     """Yield what a recheck has found beside its comparison of services, or why it has not compared them."""
     if recheck.report.watch is None and recheck.outcome != Outcome.CANCELLED:
         yield _reason("not_rechecked", recheck.reason if recheck.outcome not in GOOD else "")
+    if (watch := recheck.report.watch) and watch.restarted and watch.result == "healthy":
+        yield _reason("restarted_later", names=watch.restarted)
     passed = {probe.name for probe in patch.report.probes if probe.stage == "after" and probe.healthy}
     failing = [probe for probe in recheck.report.probes if probe.healthy is False and probe.name in passed]
     if failing and not _losses(recheck.report):

@@ -280,6 +280,7 @@ def test_a_dry_run_may_have_the_settings_that_released_daemons_send(tmp_path: Pa
         dry_run_probes=True,
         verifies="op-0",
         after_rollback=True,
+        may_remedy=True,
         reboot="always",
         keep_snapshots=0,
         keep_snapshot_hours=0,

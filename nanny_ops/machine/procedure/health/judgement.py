@@ -118,7 +118,7 @@ class Judgement:
                 names.append(finding.unit)
         return names
 
-    def see(self, look: Look, at: float, *, may_start: bool = False) -> None:
+    def see(self, look: Look, at: float, *, may_start: bool = False, may_remedy: bool = False) -> None:
         """Judge a further look: end the watch, or set the pause until the next one.
 
         Each finding that is no mere note is either *due*, once it has lasted for its patience, or still *waited for*.
@@ -140,7 +140,7 @@ class Judgement:
         the services of :meth:`to_start`, so their patience begins only after that.
 
         With :attr:`undoes_losses` a lost function is firm too, once no job is in progress and the services of
-        :attr:`to_remedy` were restarted in vain.
+        :attr:`to_remedy` were restarted in vain. ``may_remedy`` allows those restarts without ``may_start``.
         """
         self._unread_since = None
         self.course.add(look, at, self.pause)
@@ -157,7 +157,7 @@ class Judgement:
             due += [finding for finding in self._never_back(look, at) if finding not in due]
             due = [finding for finding in due if not self._may_be_taken_by_job(finding, look, at)]
         elif self._goes_back:
-            due = self._without_remedies(due, look, may_start=may_start)
+            due = self._without_remedies(due, look, may_restart=may_start or may_remedy)
         waited_for = [finding for finding in self._open() if finding not in due]
         firm = [finding for finding in due if self._is_firm(finding)]
         if waited_for:
@@ -215,12 +215,12 @@ class Judgement:
     def _is_firm(self, finding: Finding) -> bool:
         return finding.weight == "firm" or (finding.weight == "lost" and self._goes_back)
 
-    def _without_remedies(self, due: list[Finding], look: Look, *, may_start: bool) -> list[Finding]:
+    def _without_remedies(self, due: list[Finding], look: Look, *, may_restart: bool) -> list[Finding]:
         """Return the findings that are due although a job may end or a restart may help; set :attr:`to_remedy`."""
         # A backup may have taken the function away for its time, and a restart or a rollback would cut it off.
         if any(unit.is_at_work for unit in look.units.values()):
             return [finding for finding in due if finding.weight != "lost"]
-        if not may_start:
+        if not may_restart:
             return due
         names: list[str] = []
         for finding in filter(self._is_firm, due):

@@ -93,9 +93,11 @@ class Watcher:
             intake.record(context, seen)
             may_start = self._may_start(seen)
             self._must_prove = self._must_prove and seen.proof != ""
-            judgement.see(seen, context.pace.tick(), may_start=may_start)
+            may_remedy = context.plan.may_remedy and self._may_restart()
+            judgement.see(seen, context.pace.tick(), may_start=may_start, may_remedy=may_remedy)
             if may_start and not judgement.result:
                 self._start(judgement)
+            if not judgement.result:
                 self._remedy(judgement)
         self._mark_step(judgement)
         if judgement.result:
@@ -187,13 +189,16 @@ class Watcher:
         The patch must have been allowed to restart services. Then its own watch may, and the first check after each
         boot; a service that is down at any other check has crashed, and a start would hide that.
         """
+        last = self._baseline.last if self._baseline else None
+        return self._may_restart() and (last is None or last.boot != seen.boot)
+
+    def _may_restart(self) -> bool:
+        """Return whether the patch was allowed to restart services, and that still holds here and now."""
         baseline = self._baseline
         if baseline is None or self._context.now().timestamp() > baseline.starts_until:
             return False
         carried = self._context.plan.carried
-        if baseline.is_carried and not (carried and carried.may_start):
-            return False
-        return baseline.last is None or baseline.last.boot != seen.boot
+        return not baseline.is_carried or bool(carried and carried.may_start)
 
     def _start(self, judgement: Judgement) -> None:
         """Start each service that is down once, and restart each whose port has moved.
@@ -252,6 +257,7 @@ class Watcher:
         self.health = {"broken": (False, reason), "unknown": (None, reason)}.get(judgement.result, (True, ""))
         seconds, jobs = round(context.pace.tick() - judgement.began), judgement.jobs[:MAX_STEPS]
         watch = Watch(result=judgement.result, reason=reason, seconds=seconds, jobs=jobs)
+        watch = replace(watch, restarted=_names(sorted(judgement.course.remedied)))
         if last is not None:
             covered = coverage.of(judgement.course.before)
             watch = replace(watch, asked=_names(covered.asked), only_running=_names(covered.only_running))

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.patching import carried_baseline
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
@@ -150,3 +151,21 @@ def test_the_report_does_not_miss_the_recheck_of_a_guest_that_was_just_checked(s
     patched = [target for target in report.targets if target.result == "patched"]
     assert {"rechecked" in target.facts for target in patched} == {True, False}
     assert [target.name for target in patched if "not_rechecked" in target.facts] == []
+
+
+@pytest.mark.parametrize("undo_losses", [True, False])
+def test_only_the_recheck_of_a_policy_that_undoes_losses_may_restart(sim: SimulatedFleet, undo_losses: bool) -> None:
+    sim.start(**TERMS | {"policy": WATCHED | {"undo_losses": undo_losses}})
+    sim.run()
+    assert (
+        sim.database.read_now(lambda tx: carried_baseline.for_check(tx, sim.jobs[-1].order)).may_remedy is undo_losses
+    )
+
+
+def test_a_function_that_a_restart_at_the_recheck_brings_back_is_a_warning(sim: SimulatedFleet) -> None:
+    key = sim.start(**TERMS)
+    sim.run(600)
+    sim.machines["db"].probed = HEALTHY | {"watch": Watch(result="healthy", restarted=["app.service"])}
+    sim.run()
+    assert (sim.get(key).outcome, codes(sim, key, "db")) == ("ok", ["restarted_later"])
+    assert "app.service" in sim.targets(key)["db"].verdict.lines()[0]

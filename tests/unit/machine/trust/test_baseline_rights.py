@@ -55,3 +55,9 @@ def test_the_policy_decides_the_rights(policy: Policy, carried: CarriedBaseline 
 )
 def test_only_the_check_of_a_guest_takes_a_baseline_of_bounded_size(job: ScriptJob) -> None:
     assert bounded(job, USUAL, NOON).plan.carried is None
+
+
+@pytest.mark.parametrize(("hours", "may_remedy"), [("11:00-13:00", True), ("22:00-05:00", False)])
+def test_a_recheck_restarts_nothing_outside_the_times_of_the_policy(hours: str, may_remedy: bool) -> None:
+    job = replace(CHECK, plan=Plan(verifies="op-1", may_remedy=True))
+    assert bounded(job, replace(USUAL, times=parse([hours], "UTC")), NOON).plan.may_remedy is may_remedy
