@@ -44,7 +44,7 @@ def after_loss(tx: Tx, team_id: str, guest_ids: Collection[str], now: datetime) 
         word = words.on(replace(record, signs=replace(record.signs, tags="")))
         copies = _copies(tx, record)
         if word and all(word.without(words.on(copy)) for copy in copies):
-            notices.append(notice.gone(record, word))
+            notices.append(notice.gone(tx, record, word))
         if len(copies) == 1 and _has_replaced(tx, copies[0], now):
             recognition.vacate(tx, record, now)
             record_store.hand_over_history(tx, record, copies[0])
@@ -69,7 +69,7 @@ def before_merge(tx: Tx, old: str, new: str, now: datetime) -> None:
             words.give(words.on(second).without(words.on(kept)), kept)
             continue
         if outdated.gone_at is None and (word := Words(tx, outdated.team_id, now).on(outdated)):
-            fleet_events.emit(tx, Place(outdated.team_id, new, None, ""), [notice.gone(outdated, word)], now)
+            fleet_events.emit(tx, Place(outdated.team_id, new, None, ""), [notice.gone(tx, outdated, word)], now)
         recognition.vacate(tx, outdated, now)
         schedule_numbers.settle(tx, outdated.team_id)
     record_store.rescope(tx, old, new)
@@ -114,17 +114,17 @@ def _of_guest(tx: Tx, words: Words, record: Record, found: Recognised) -> Iterat
         lost = word.without(words.on(record))
         record = words.give(lost, record)
         if told := (word if found.has_arrived else lost):
-            yield notice.kept(verdict, record, found.before, told)
+            yield notice.kept(tx, verdict, record, found.before, told)
     others = record_store.with_ids(tx, record.team_id, {*found.decision.others, *found.predecessors} - {record.id})
     is_heir = verdict in {Identity.COPY, Identity.UNCLEAR}
     sources = [other for other in others if is_heir and other.id in found.decision.others]
     for other in sources:
         if lacking := words.on(other).without(words.on(record)):
             record = words.give(lacking, record)
-            yield notice.kept(verdict, record, other, lacking)
+            yield notice.kept(tx, verdict, record, other, lacking)
     for other in others:
         has_exchanged = found.before is not None and other.gone_at is None and other.id not in found.decision.others
         if other in sources or has_exchanged:
             continue
         if lacking := words.on(other).without(words.on(record)):
-            yield notice.not_inherited(record, other, lacking)
+            yield notice.not_inherited(tx, record, other, lacking)

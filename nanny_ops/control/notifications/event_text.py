@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import OWN_PROBLEM
-from nanny_ops.control.guests import notice
+from nanny_ops.control.guests import naming, notice
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
@@ -259,7 +259,8 @@ def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
         verdict = rollout_verdict.of(target)
         patch = order_store.find(tx, target.orders.patch)
         told = [*next_steps.headlines(tx, patch, verdict), *verdict.further()] if patch else verdict.lines()
-        told.append(verdict.remedy(target.target, target.orders.patch))
+        guest = naming.in_command(tx, target.team_id, *target.place)
+        told.append(verdict.remedy(target.target, target.orders.patch, guest=guest))
         lines += [f"{target.name}: {told[0]}", *told[1:]] if targets[1:] else told
     first = failed[0]
     happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"
@@ -324,7 +325,9 @@ def _undone(record: Record) -> Text:
     if detail["fixes"]:
         lines.append(f"Security fixes among them: {with_rest(detail['security'], detail['fixes'])}.")
     versions = [(package, number) for package, _, number in (one.partition(" ") for one in detail["packages"])]
-    lines.append(held_versions.how_to_release(versions, record["object"].partition("/")[2] or name))
+    guest = detail.get("guest") or record["object"].partition("/")[2]
+    is_guest = record["object"].startswith(("lxc/", "qemu/"))
+    lines.append(held_versions.how_to_release(versions, "--guest" if is_guest else "--host", guest or name))
     return Text(f"{name}: {updates} held back after your rollback", lines, "/console/holds")
 
 

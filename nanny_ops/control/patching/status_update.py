@@ -16,6 +16,7 @@ from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
+from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
 from nanny_ops.control.patching import package
@@ -218,6 +219,11 @@ def _emit_restart(tx: Tx, order: StoredOrder, before: Upkeep, after: Upkeep, now
     detail = {"agent_id": order.agent_id, "operation_id": order.id, "why": after.body.get("reboot_why", [])}
     event = fleet_events.Change("restart.needed" if new else "restart.settled", subject, detail=detail)
     fleet_events.emit(tx, where, [event], now)
+
+
+def guest_in_command(tx: Tx, order: StoredOrder | None) -> str:
+    """Return the word for the guest of an order in a command; empty for a host, or without an order."""
+    return naming.in_command(tx, order.team_id, *place(tx, order)) if order and order.vmid else ""
 
 
 def place(tx: Tx, order: StoredOrder) -> tuple[str, str]:

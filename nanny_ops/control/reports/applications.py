@@ -17,7 +17,7 @@ def left(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
     found = [(row, item) for row in rows if row for item in row.applications]
     for row, item in found:
         if not item.is_understood:
-            yield ReportItem(name=f"The updater of {row.name} is not understood", advice=item.reason)
+            yield ReportItem(name=f"The updater of {row.name} is not understood", lines=[item.reason])
     found = [(row, item) for row, item in found if item.is_understood]
     if old := [_named(row, item) for row, item in found if item.state == "pending"]:
         name = f"{counted(len(old), 'application')} not updated: {first_of(old, NAMED)}"

@@ -2,12 +2,15 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.guests import naming
 from nanny_ops.control.patching.failure import held_suspects, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
@@ -70,6 +73,8 @@ class HeldItems:
     #: The packages that each target leaves after its own failures, and the targets that need repair.
     own: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     damaged: set[tuple[str, str]] = field(default_factory=set)
+    #: The losses of earlier runs that no rollback has mended, and that still last.
+    losses: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
 
     def beyond(self, key: tuple[str, str], told: set[str]) -> ReportItem | None:
         """Return what the item of a target adds to one that is about the packages ``told``."""
@@ -112,7 +117,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
-        if request.by_hand and not own.damage:  # its own line names what it has left
+        if request.by_hand and not (own.damage or own.loss):  # its own line names what it has left
             continue
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
@@ -124,14 +129,24 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         found.own[key] = {item.name for item in of_own}
         if own.damage:
             found.damaged.add(key)
-        for item in _of_target(target, own, of_own, is_left_out=request.continues):
+        named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or target.name
+        for item in _of_target(target, named, own, of_own, is_left_out=request.continues):
             found.of_targets[key] = item
+        if own.loss and not own.damage and own.lost_at < subject.started_at:
+            found.damaged.add(key)
+            found.losses[key] = _loss(target.name, named, own.loss, own.lost_at)
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
             spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
     found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
     return found
+
+
+def _loss(name: str, named: str, loss: Damage, since: datetime) -> ReportItem:
+    lines = [loss.describe(since), "A rollback did not help, so it goes on getting its updates."]
+    advice = f"Find the cause, and repair it. If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+    return ReportItem(name=name, status="needs repair", tone="bad", lines=lines, advice=advice)
 
 
 def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
@@ -153,23 +168,23 @@ def _stopped_and_broken(tx: Tx, subject: Subject, suspects: Suspects) -> dict[tu
         guest = proxmox_store.known_guest(tx, scope, int(key.vmid))
         if guest is None or left_out.get((target, guest.name)) != "stopped":
             continue
+        named = naming.in_command(tx, subject.team_id, scope, target)
         items[target, guest.name] = ReportItem(
             name=guest.name,
             status="not running, needs repair",
             tone="bad",
             lines=[own.damage.describe(own.broken_at)],
-            advice=f"Repair it, or roll it back. If it is to stay stopped, run 'nanny-ops guest exclude {key.vmid}'.",
+            advice=f"Repair it, or roll it back. If it is to stay stopped, run 'nanny-ops guest exclude {named}'.",
         )
     return items
 
 
 def _of_target(
-    target: Target, own: FailureHistory, held: list[PlannedPackage], *, is_left_out: bool
+    target: Target, named: str, own: FailureHistory, held: list[PlannedPackage], *, is_left_out: bool
 ) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
-    patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {key.vmid}'"
-    named = target.name if key.is_host else str(key.vmid)
+    patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {named}'"
     if own.is_hopeless and is_left_out:
         lines = [f"Its last {counted(own.in_a_row, 'patch was', 'patches were')} rolled back, whatever was held back."]
         advice = f"It gets no updates until you find the cause and {patch}; that has to install something."
@@ -186,10 +201,10 @@ def _of_target(
         status = "left out" if is_left_out else "needs repair"
         yield ReportItem(name=target.name, status=status, tone="bad", lines=lines, advice=advice)
     elif held:
-        yield _held(target.name, own, held, patch, named)
+        yield _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
 
 
-def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, named: str) -> ReportItem:
+def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, where: tuple[str, str]) -> ReportItem:
     search, versions = own.search, [(item.name, item.version) for item in held]
     lines, advice = list[str](), ""
     blamed = [version for version in versions if version in search.blamed]
@@ -199,7 +214,7 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     ]:
         lines.append(held_versions.cause(guessed, "undecided"))
     if undone := [version for version in versions if version not in (*blamed, *guessed)]:
-        release = held_versions.how_to_release(undone, named)
+        release = held_versions.how_to_release(undone, *where)
         lines.append(f"An admin has rolled back {held_versions.describe(undone)}. {release}")
         if any(item.security and (item.name, item.version) in undone for item in held):
             advice = "Release each security fix that was not the reason for the rollback."

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.patching import explanation
+from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import UpgradeSpec
 from nanny_ops.control.patching.store import release_upgrade_store
@@ -38,6 +38,8 @@ def items(tx: Tx, subject: Subject) -> Iterator[ReportItem]:
             status=status,
             tone=verdict.tone,
             lines=[*verdict.lines(), *explanation.lines(tx, order.id)],
-            advice=verdict.remedy(order.target, order.id, is_upgrade=True),
+            advice=verdict.remedy(
+                order.target, order.id, is_upgrade=True, guest=status_update.guest_in_command(tx, order)
+            ),
             path=f"/console/orders/{order.id}",
         )

@@ -363,7 +363,7 @@ def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
         word, tone, advice = _STOPS[state]
         yield ReportItem(name=subject.name, status=word, tone=tone, lines=[reason], advice=advice, path=path)
     elif parent and parent.kind == "rollout" and rollout_store.get(tx, parent.id).reason_code == "no_window":
-        yield ReportItem(name=subject.name, status="blocked", tone="bad", advice=reason, path=path)
+        yield ReportItem(name=subject.name, status="blocked", tone="bad", lines=[reason], path=path)
     if parent is not None and parent.kind == "maintenance":
         nodes = maintenance_store.progress_of(parent).nodes
         if downtime := maintenance_plan.downtime(nodes):

@@ -7,7 +7,7 @@ that its rows stay together, and no query for the old place finds them.
 from collections.abc import Collection
 from dataclasses import asdict, dataclass
 from datetime import datetime
-from typing import Any
+from typing import Any, NamedTuple
 
 from sqlalchemy import ColumnElement, delete, func, or_, select, update
 
@@ -56,6 +56,15 @@ class Record:
         return f"{self.signs.name or self.name} ({self.vmid})"
 
 
+class Names(NamedTuple):
+    """All that a guest can be called by."""
+
+    id: str
+    scope: str
+    vmid: int
+    name: str
+
+
 _RECORDS = select(*(guests.c[name] for name in Record.__annotations__)).order_by(guests.c.vmid, guests.c.id)
 
 
@@ -75,6 +84,13 @@ def with_ids(tx: Tx, team_id: str, ids: Collection[str]) -> list[Record]:
 def with_vmid(tx: Tx, team_id: str, vmid: int) -> list[Record]:
     """Return the guests that a VMID stands for in a team: in each scope, the last one that had it."""
     return _records(tx, (guests.c.team_id == team_id) & (guests.c.vmid == vmid) & guests.c.former_scope.is_(None))
+
+
+def names(tx: Tx, team_id: str) -> list[Names]:
+    """Return the names of a team's existing guests."""
+    query = select(*(guests.c[name] for name in Names._fields))
+    rows = tx.connection.execute(query.where(guests.c.team_id == team_id, guests.c.gone_at.is_(None)))
+    return list(map(Names._make, rows))
 
 
 def resembling(tx: Tx, team_id: str, wanted: Collection[Signs]) -> list[Record]:

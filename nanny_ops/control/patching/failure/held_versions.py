@@ -51,9 +51,9 @@ def release_command(version: Version, *options: str) -> str:
     return shlex.join(["nanny-ops", "hold", "remove", f"{name} {short(number)}", *options])
 
 
-def how_to_release(undone: Sequence[Version], target: str) -> str:
-    """Return how to release the versions that an admin has undone; ``target`` is a VMID or a host's name."""
-    command = release_command(undone[0], "--guest" if target.isdigit() else "--host", target)
+def how_to_release(undone: Sequence[Version], option: str, target: str) -> str:
+    """Return how to release the versions that an admin has undone; ``option`` is ``--guest`` or ``--host``."""
+    command = release_command(undone[0], option, target)
     if len(undone) == 1:
         return f"To release it, run: {command}"
     return f"Release each like this: {command}"

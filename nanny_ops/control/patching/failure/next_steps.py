@@ -121,7 +121,7 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         others = len(set(ranking.versions) - set(own.search.held))
         terms = reading.terms_of(tx, patch)
         if terms is None or not terms.continues:
-            found += _by_hand(patch, own, others)
+            found += _by_hand(tx, patch, own, others)
         else:
             found.append(_of_schedule(own, others, "try" if terms.tries_on_guest and others else "run"))
     return found
@@ -233,10 +233,10 @@ def _remainder(patch: StoredOrder, own: FailureHistory, others: int) -> Remainde
     return Remainder(others, list(names), [name for name in _FLAGS if getattr(spec, name)])
 
 
-def _by_hand(patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
+def _by_hand(tx: Tx, patch: StoredOrder, own: FailureHistory, others: int) -> list[str]:
     if (rest := _remainder(patch, own, others)) is None:
         return ["Next: nothing more is done to it until you act."] if own.damage else []
     skipped = (word for name in rest.exclude for word in ("--exclude", name))
     flags = [_FLAGS[name] for name in rest.options]
-    command = shlex.join(["nanny-ops", "patch", str(patch.vmid), *skipped, *flags])
+    command = shlex.join(["nanny-ops", "patch", status_update.guest_in_command(tx, patch), *skipped, *flags])
     return [f"Next: '{command}' installs the {counted(others, 'other update')}."]

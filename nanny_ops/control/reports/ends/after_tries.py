@@ -177,7 +177,8 @@ def _advice(tx: Tx, tries: _Tries, fixes: list[str]) -> Iterator[str]:
         yield check
     if record.stop != "done":
         if history.search.has_given_up or history.is_hopeless:
-            yield f"Find the cause, hold that package, and run 'nanny-ops patch {tries.patch.vmid}'."
+            guest = status_update.guest_in_command(tx, tries.patch)
+            yield f"Find the cause, hold that package, and run 'nanny-ops patch {guest}'."
         else:
             yield "The next run goes on from here."
     elif tries.held and fixes:

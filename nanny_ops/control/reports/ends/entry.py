@@ -157,6 +157,8 @@ def of_targets(
             troubles = [_problem(tx, target, proposed)]
         else:
             troubles = list(_warnings(target, chosen, holds.days, held.own.get(key, ())))
+        if key in held.losses:
+            troubles.append(held.losses[key])
         known_fixes = {*(package.name for package in spared if package.security), *(end.fixes if end else ())}
         has_fixes = row is not None and open_fixes(row, chosen) > len(known_fixes.difference(chosen.security))
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
@@ -271,7 +273,8 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
     patch = order_store.find(tx, item.order_id) if verdict.breakage else None
     report = restored(patch_store.report_of(tx, item.order_id) or {})
-    advice = verdict.remedy(item.target, item.order_id, report.snapshot_name())
+    guest = status_update.guest_in_command(tx, order_store.find(tx, item.order_id))
+    advice = verdict.remedy(item.target, item.order_id, report.snapshot_name(), guest=guest)
     verdict, last = _split(verdict)
     first, further, explained = verdict.headlines(), verdict.further(), explanation.lines(tx, item.order_id)
     # The order has the other updates, and the next step their number.

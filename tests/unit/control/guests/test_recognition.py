@@ -366,3 +366,15 @@ def test_orders_backups_and_patch_status_stay_with_their_guest(home):
     home.all_say()
     assert all(facts(114))
     assert read(lambda tx: patch_status_store.find(tx, db.scope, "lxc:114")).looked_at is None
+
+
+@pytest.mark.parametrize("name", ["db", "db-copy"])
+def test_a_notice_names_a_guest_without_the_vmid_that_two_nodes_share(home, name):
+    other = Home(home.database, home.now, ["solo"])
+    other.name = "office"
+    other.put(104, name, 4, "restored")
+    other.all_say()
+    (text,) = [record["detail"]["reason"] for record in home.notices()]
+    assert f"{name} (104) on solo" in text
+    assert "db (104) on pve1" in text
+    assert f"guest include {other.guest(104).id if name == 'db' else name};" in text

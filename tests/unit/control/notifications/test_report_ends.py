@@ -10,10 +10,12 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import ClientResult, Intake
+from nanny_ops.protocol.patch_report import ClientResult, Intake, PatchReport, Watch
 from nanny_ops.protocol.report import ReportItem, WorkReport, as_text
+from tests.fakes.packaged_fleet import FAILED, SERVICE
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.notifications.test_morning_report import Fleet, night, status
@@ -156,3 +158,46 @@ def test_the_clients_of_an_earlier_try_are_not_forgotten(site: Site) -> None:
     body = night(site, make(site, kind=Serves, names_suspects=False))[-1]["body"]
     assert "php.service on blog" in body
     assert "blog: It gives 500." in body
+
+
+class KeepsItsLoss(LosesByItself):
+    is_back = False
+
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        if found.outcome == "rollback_failed":
+            return replace(found, report=replace(found.report, service_changes=[FAILED]))
+        return replace(found, report=replace(found.report, boot_services=[SERVICE] if self.is_back else []))
+
+
+class FailsAtRecheck(Fleet):
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        report = found.report or PatchReport()
+        if job.machine.name == "shop" and job.order.request_as(PatchSpec).is_recheck:
+            self.guests["shop"].is_healthy = False
+            watch = Watch(result="broken", reason=FAILED.text)
+            return replace(found, report=replace(report, watch=watch, service_changes=[FAILED]))
+        return replace(
+            found, report=replace(report, watch=report.watch or (report.protection and Watch(result="healthy")))
+        )
+
+
+@pytest.mark.parametrize(("kind", "guilty"), [(KeepsItsLoss, "shop"), (FailsAtRecheck, ""), (FailsAtRecheck, "a")])
+def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guilty: str) -> None:
+    fleet = kind(site.database, site.now, {"shop": ALL})
+    fleet.publish(*ALL)
+    fleet.guests["shop"].broken_by = {(guilty, 2)}
+    fleet.schedule(searches=True, recheck_minutes=15)
+    night(site, fleet)
+    for _week in range(2):
+        fleet.run(7 * DAY)
+        report = fleet.last_report()
+        (item,) = report.summary[0].items
+        assert (report.severity, report.summary[0].heading) == ("failure", ATTENTION)
+        assert "To repair: shop." in report.lead
+        assert FAILED.text in " ".join(item.lines)
+        assert "--accept-loss" in item.advice
+    fleet.is_back = fleet.guests["shop"].is_healthy = True
+    fleet.run(7 * DAY)
+    assert "To repair" not in fleet.last_report().lead

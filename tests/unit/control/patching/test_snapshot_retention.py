@@ -173,6 +173,15 @@ def test_a_job_leaves_a_snapshot_without_an_expiry_where_the_policy_allows_a_pru
     assert limits_of(site).hours == hours
 
 
+@pytest.mark.parametrize("operations", [["patch"], ["patch", "prune"]])
+def test_the_count_of_a_stored_schedule_yields_only_to_the_switch(site: Site, operations: list[str]) -> None:
+    site.patch()
+    allow(site, operations)
+    assert limits_of(site, snapshot_keep=1).count == 1
+    site.write(lambda tx: runtime_setting_store.put(tx, "snapshot_prune", "off"))
+    assert limits_of(site, snapshot_keep=1, snapshot_max_age_hours=72) == SnapshotLimits(ANY_COUNT, ANY_AGE)
+
+
 def test_without_prunes_an_upgrade_does_not_prolong_the_snapshots_of_patches(site: Site) -> None:
     site.patch(release_upgrade={"to": "13"}, snapshot_max_age_hours=336)
     allow(site, ["patch"])

@@ -1,0 +1,30 @@
+"""The word that names a guest in a command that a message advises. Clusters and single nodes may share a VMID."""
+
+import re
+from collections import Counter
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guests.store import record_store
+from nanny_ops.protocol.logic import target_key
+
+#: A name that neither a shell nor the CLI takes for something else, such as the verb of ``patch list``.
+_USABLE = re.compile(r"(?!(?:batch|cancel|list|log|now|release|run|show|watch)$)[A-Za-z][A-Za-z0-9.-]*")
+
+
+def in_command(tx: Tx, team_id: str, scope: str, target: str) -> str:
+    """Return the first of a guest's VMID, name and id that no other guest of its team has; empty for a host."""
+    vmid = target_key.parse(target).vmid
+    if not vmid:
+        return ""
+    words = tx.found(("guests with shared VMIDs", team_id), lambda: _instead_of_vmids(tx, team_id))
+    return words.get((scope, int(vmid)), vmid)
+
+
+def _instead_of_vmids(tx: Tx, team_id: str) -> dict[tuple[str, int], str]:
+    guests = record_store.names(tx, team_id)
+    vmids, names = Counter(guest.vmid for guest in guests), Counter(guest.name for guest in guests)
+    return {
+        (guest.scope, guest.vmid): guest.name if names[guest.name] == 1 and _USABLE.fullmatch(guest.name) else guest.id
+        for guest in guests
+        if vmids[guest.vmid] > 1
+    }
