@@ -24,6 +24,7 @@ MAX_QUESTION = 2000
 NOT_FOUND = 127
 #: Exceptions that parsing raises for unexpected output; a machine can send anything.
 MALFORMED = (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError)
+UNEXPECTED = "a command gave unexpected output; the steps of this investigation show it"
 
 
 class Pending(Exception):
@@ -32,6 +33,13 @@ class Pending(Exception):
 
 class Unchecked(Exception):
     """A probe cannot measure; the message gives the reason."""
+
+
+class _Files(dict[str, str]):
+    """The text of files by their path; a probe that needs an absent one ends as unchecked."""
+
+    def __missing__(self, path: str) -> str:
+        raise Unchecked(f"{path} is missing or cannot be read")
 
 
 @dataclass(frozen=True)
@@ -112,11 +120,11 @@ class Output:
         return re.findall(expression, self.text, re.MULTILINE)
 
     def files(self) -> dict[str, str]:
-        """Return the output of ``grep -H`` by file name."""
+        """Return the output of ``grep -H`` by file name; indexing it with another name raises Unchecked."""
         lines: dict[str, list[str]] = {}
         for path, line in self.findall(r"^(/[^:\n]*):(.*)$"):
             lines.setdefault(path, []).append(line)
-        return {path: "\n".join(content) for path, content in lines.items()}
+        return _Files({path: "\n".join(content) for path, content in lines.items()})
 
     def json(self) -> Any:
         """Return the JSON value that the output begins with. Raises Unchecked."""
@@ -211,8 +219,8 @@ class Survey:
             yield
         except Unchecked as error:
             self.skip(str(error))
-        except MALFORMED as error:
-            self.skip(f"unexpected output ({type(error).__name__})")
+        except MALFORMED:
+            self.skip(UNEXPECTED)
 
     def mentions(self, words: Iterable[str]) -> int:
         """Return how many of the words begin a word of the question."""

@@ -10,6 +10,8 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+import psutil
+
 from nanny_ops.errors import MachineError, ProgramTimeout
 
 #: Seconds a program gets to end by itself.
@@ -77,6 +79,16 @@ class Child:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._process.pid, signal.SIGKILL)
             self._process.wait(GRACE)
+
+    def kill_with_descendants(self) -> None:
+        """Kill it and all that it has started, also in other sessions."""
+        if not self.running:
+            return
+        own = psutil.Process(self._process.pid)
+        for process in (own, *own.children(recursive=True)):
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.kill()
+        self._process.wait(GRACE)
 
 
 class Children:

@@ -23,13 +23,12 @@ import pytest
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.lab.guests import lxc
 from tests.e2e.agent_process import processes_naming
-from tests.support import cli_commands
+from tests.support import cli_commands, ordinary_user
 from tests.support.cli_reading import Printed, call
 from tests.support.processes import TIME_LIMIT
 from tests.support.tree import ROOT
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.lxc
 #: The whole environment, but nothing that would point the demo at another control plane.
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
 DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]
@@ -57,8 +56,8 @@ KEPT = {
     "ask-rollback": "ask 'Why was db1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 34 lines: the login, the report with two rollbacks, and what to try.
-MAX_LINES = 68
+#: Two screens of 40 lines: the login, the night, the report with two rollbacks, and what to try.
+MAX_LINES = 80
 
 
 @dataclass(frozen=True)
@@ -110,8 +109,7 @@ def left_empty() -> Iterator[str]:
         Path(name).chmod(0o711)
         yield name
         assert list(Path(name).iterdir()) == []
-    # The fork server notices within a second that its folder is gone.
-    until(lambda: not processes_naming(name), "nothing of it runs")
+    assert processes_naming(name) == []
 
 
 @pytest.fixture
@@ -138,6 +136,7 @@ def demo(tmp_path_factory: pytest.TempPathFactory, signed_in_elsewhere: dict[str
         assert code == 0
 
 
+@pytest.mark.lxc
 def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_commands(demo: Demo) -> None:
     """Each step begins with what the one before has left; the first five change nothing."""
     the_story_has_two_screens_with_the_login_first(demo)
@@ -150,7 +149,7 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
 
 
 def assert_the_story(shown: str) -> None:
-    lines, words = shown.splitlines(), " ".join(shown.split())
+    lines, words = [line for line in shown.splitlines() if "still at work" not in line], " ".join(shown.split())
     assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
@@ -158,12 +157,15 @@ def assert_the_story(shown: str) -> None:
         assert told in words, shown
     assert "demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown
+    assert '/var/log/demo-shop.log said: "/etc/demo-shop.conf: the setting legacy_cart has been' in words, shown
+    assert "setup page, so its data may be lost" in words, shown
+    assert "Watches are shortened" in words, shown
+    assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
 
 
 def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:
     assert_the_story(demo.shown)
     assert "web1, db1 and mail1 are real" in demo.shown
-    assert "the setting legacy_cart has been removed" in " ".join(demo.shown.split())
 
 
 def the_everyday_commands_print_what_is_kept(demo: Demo) -> None:
@@ -235,6 +237,7 @@ def each_reading_command_prints_legible_text_into_a_pipe_and_on_a_terminal(demo:
     assert failed == {}
 
 
+@pytest.mark.lxc
 @pytest.mark.repeat
 def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) -> None:
     """These take minutes, and have tests of their own; this shows only that the demo is prepared for them."""
@@ -250,19 +253,58 @@ def test_the_demo_allows_images_a_rehearsal_and_a_release_upgrade(demo: Demo) ->
     assert "legacy_cart" in rehearsed.stdout
 
 
-@pytest.mark.repeat
-def test_without_lxc_the_demo_tells_the_same_story_once_on_simulated_guests(
-    signed_in_elsewhere: dict[str, str],
+@dataclass(frozen=True)
+class SecondTerminal:
+    """The shell of an ordinary user, who pastes the lines that the demo has shown."""
+
+    user: ordinary_user.OrdinaryUser
+    shown: str
+
+    def output(self, line: str) -> str:
+        """Return what a command prints, which must succeed and show nothing of this machine."""
+        script = "\n".join([*re.findall(r"(?m)^  export .*", self.shown), f"nanny-ops {line}"])
+        argv = [*self.user.prefix, "sh", "-ec", script]
+        done = subprocess.run(argv, input="", capture_output=True, text=True, timeout=STORY, check=False)
+        text = done.stdout + done.stderr
+        assert done.returncode == 0, (line, text)
+        assert not re.search(r"Traceback|[a-z]Error\b|unexpected output|E: simulated|: not found", text), (line, text)
+        assert str(self.user.tmp) not in text, (line, text)
+        return done.stdout
+
+
+@pytest.fixture
+def terminal(tmp_path: Path) -> Iterator[SecondTerminal]:
+    """The demo without root; afterwards it gets Ctrl-C."""
+    log = tmp_path / "log"
+    with tempfile.TemporaryDirectory(prefix="nanny-test-") as folder, log.open("w") as output:
+        user = ordinary_user.make(Path(folder))
+        argv = [*user.prefix, user.python, "-m", "nanny_ops.lab.demo", "--port", "48800"]
+        process = subprocess.Popen(argv, stdout=output, stderr=output)
+        try:
+            until(lambda: "Then try" in log.read_text() or process.poll() is not None, "the demo is up", seconds=STORY)
+            assert process.poll() is None, log.read_text()
+            yield SecondTerminal(user, log.read_text())
+        finally:
+            process.send_signal(signal.SIGINT)
+            code = process.wait(TIME_LIMIT)
+        assert (code, processes_naming(folder), list(user.tmp.iterdir())) == (0, [], []), log.read_text()
+
+
+def test_without_root_the_demo_tells_the_same_story_and_takes_the_commands_of_the_readme(
+    terminal: SecondTerminal,
 ) -> None:
-    with left_empty() as home, tempfile.TemporaryDirectory(prefix="nanny-test-") as programs:
-        Path(programs).chmod(0o755)
-        for program in Path("/usr/bin").iterdir():
-            if not program.name.startswith("lxc-"):
-                Path(programs, program.name).symlink_to(program)
-        environ = signed_in_elsewhere | {"TMPDIR": home, "PATH": programs}
-        done = subprocess.run(
-            [*DEMO, "--once"], capture_output=True, text=True, timeout=STORY, env=environ, check=False
-        )
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert_the_story(done.stdout)
-    assert "All guests are SIMULATED" in done.stdout
+    assert_the_story(terminal.shown)
+    assert "All guests are SIMULATED" in terminal.shown
+    readme = {line: terminal.output(line) for line in readme_commands()}
+    assert [line for line, shown in readme.items() if not shown or "nothing to update" in shown] == []
+    assert set(re.findall(r"(?m)^(\w+) +pve", readme["updates"])) == {"pve1", "pve2", "pve3"}
+    (diagnosis,) = (shown for line, shown in readme.items() if line.startswith("investigate"))
+    assert "demo-indexer (PID 4242) is spinning" in diagnosis
+    assert "Leads" not in diagnosis, diagnosis
+    assert "legacy_cart" in terminal.output("report --full")
+    assert "demo-fonts" in terminal.output("patch logs web1")
+    assert "rolled back" in terminal.output("snapshot rollback web1 --yes")
+    assert "pve-manager" in terminal.output("patch pve1 --dry-run")
+    for guest in ("cache1", "web-vm1"):
+        assert "rebooted" in terminal.output(f"reboot {guest} --yes")
+    terminal.output("schedule run demo")  # Ctrl-C comes while its jobs begin

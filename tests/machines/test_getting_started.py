@@ -17,10 +17,10 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.lab.demo.demo_guests import separate_from_host
-from nanny_ops.lab.guests.demo_guest import prepared_image
+from nanny_ops.lab.guests.demo_guest import make_simulated, prepared_image
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.images.machine_image import machine_image
+from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from tests.fakes.receiver import Mailbox
 from tests.machines import new_cluster
@@ -50,6 +50,17 @@ TOKEN, FORMER_TOKEN = "/etc/credstore/nanny-agent.pve-token", "/etc/nanny-ops/pv
 JOB_TOKEN = "/etc/nanny-ops/pve-job-token"
 #: Seconds for a whole night, on a busy machine.
 NIGHT = 900
+
+
+def separate_from_host(lab: Lab) -> None:
+    """Keep the simulated guests from taking this machine's processes and ports for their own."""
+    for guest in lab.cluster.list_guests():
+        if guest.real:
+            continue
+        simulated = lab.power.simulated(guest.vmid)
+        if not simulated.rootfs.is_dir():  # those of a virtual machine are made at their first use
+            make_simulated(simulated, guest.name)
+        simulated.simulate_proc({})
 
 
 @dataclass

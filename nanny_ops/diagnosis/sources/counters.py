@@ -69,7 +69,8 @@ def sample(survey: Survey, paths: Iterable[str], expression: str = "", on: Place
 def interval(readings: tuple[Output, Output]) -> Interval:
     """Parse the samples of :func:`sample`. Raises Unchecked."""
     before, after = (output.require(any_status=True).files() for output in readings)
-    seconds = float(after.pop(UPTIME).split()[0]) - float(before.pop(UPTIME).split()[0])
+    seconds = float(after[UPTIME].split()[0]) - float(before[UPTIME].split()[0])
+    del before[UPTIME], after[UPTIME]
     if seconds <= 0:
         raise Unchecked("no time passed between two samples")
     return Interval(before, after, seconds)

@@ -55,13 +55,14 @@ class Node:
 
     def guest(self, vmid: int) -> Guest:
         """Return the real container of this id where there is one, else the simulated guest."""
-        # Imported here: half of the start-up time, and a refused command line needs neither.
-        from nanny_ops.lab.guests.lxc import Container
+        # Imported here: each is a large part of the start-up time, and a refused command line needs neither.
+        name, containers = f"{self.prefix}-{vmid}", self.directory / "lxc"
+        if (containers / name / "rootfs").is_dir():
+            from nanny_ops.lab.guests.lxc import Container
+
+            return Container(name, containers)
         from nanny_ops.lab.guests.simulated import SimulatedGuest
 
-        container = Container(f"{self.prefix}-{vmid}", self.directory / "lxc")
-        if container.rootfs.is_dir():
-            return container
         return SimulatedGuest((self.directory / "simulated").resolve() / str(vmid), vmid)
 
 

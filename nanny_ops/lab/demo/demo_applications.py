@@ -12,9 +12,7 @@ OLD, NEW = "1.0.0", "1.1.0"
 
 def install(lab: Lab) -> None:
     """Start both, and offer their new releases. Raises MachineError."""
-    # A simulated guest serves no pages, so a loss of data would not show there.
-    harm: Release = "loses_data" if lab.cluster.guests[WEB].real else "breaks"
-    _install(lab, WEB, NOTES, harm)
+    _install(lab, WEB, NOTES, "loses_data")
     _install(lab, MAIL, WEBMAIL, "good")
 
 

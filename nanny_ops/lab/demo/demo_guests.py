@@ -5,7 +5,7 @@ from pathlib import Path
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.demo.stage import TIMEOUT
 from nanny_ops.lab.fleet import LabPlan
-from nanny_ops.lab.guests import demo_guest, lxc
+from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.apt_repository import MOUNTED_AT
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
@@ -20,17 +20,6 @@ CACHE = 104
 def make_lab(home: Path, guests: int = 6) -> Lab:
     """Return the lab, not yet open."""
     return Lab(LabPlan(nodes=3, guests=guests, real=0 if lxc.missing() else 3), home, whole=False)
-
-
-def separate_from_host(lab: Lab) -> None:
-    """Keep the simulated guests from taking this machine's processes, ports and release for their own."""
-    for guest in lab.cluster.list_guests():
-        if guest.real:
-            continue
-        simulated = lab.power.simulated(guest.vmid)
-        if not simulated.rootfs.is_dir():  # those of a virtual machine are made at their first use
-            demo_guest.make_simulated(simulated, guest.name)
-        simulated.simulate_proc({})
 
 
 def pct_of(lab: Lab, vmid: int) -> Path:

@@ -1,10 +1,18 @@
 """The demo's story, one run of a schedule: two guests are rolled back, and then get all but the guilty update."""
 
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+import msgspec
+
 from nanny_ops.errors import MachineError
-from nanny_ops.lab.demo import demo_applications, demo_compose, demo_cve, demo_guests, demo_shop
+from nanny_ops.lab.demo import demo_applications, demo_compose, demo_cve, demo_shop
 from nanny_ops.lab.demo.demo_guests import CACHE, DB, MAIL, WEB
+from nanny_ops.lab.demo.narration import say
+from nanny_ops.lab.demo.node.job_server import SPEED
 from nanny_ops.lab.demo.stage import Stage
 from nanny_ops.lab.lab import Lab
+from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text import clock
 
 SCHEDULE = "demo"
@@ -13,7 +21,6 @@ MONDAY, SUNDAY = 0, 6
 
 def prepare(stage: Stage, lab: Lab, registry: str) -> None:
     """Give the guests their services and updates, and check them for updates. Raises MachineError."""
-    demo_guests.separate_from_host(lab)
     demo_shop.install(lab)
     demo_cve.expose(lab, MAIL)
     demo_applications.install(lab)
@@ -25,10 +32,11 @@ def prepare(stage: Stage, lab: Lab, registry: str) -> None:
 
 def play(stage: Stage, lab: Lab) -> None:
     """Add the schedule, run it, and show what came of it. Raises MachineError if that is not the story."""
-    print("\nA schedule patches all guests but cache1, which is left for you. It runs now, for a few minutes.")
+    say("\nA schedule patches all guests but cache1, which is left for you.")
+    say(f"Watches are shortened: the pauses of each health check are 1/{SPEED} of those on a real node.")
     stage.run(f"schedule add {SCHEDULE} {_quiet_day()} 02:00 --exclude-vmid {CACHE} --updaters --recheck 0")
     stage.run(f"schedule run {SCHEDULE}")
-    stage.wait("the schedule's run", lambda: _has_ended(stage))
+    stage.wait("the schedule's run", _Progress(stage).tell)
     demo_cve.match(stage)
     stage.show("report")
     _check(stage, lab)
@@ -39,8 +47,36 @@ def _quiet_day() -> str:
     return "fri" if clock.now().weekday() in (SUNDAY, MONDAY) else "mon"
 
 
-def _has_ended(stage: Stage) -> bool:
-    return any(rollout["finished_at"] or rollout["state"] == "halted" for rollout in stage.items("/api/rollouts"))
+@dataclass
+class _Progress:
+    """The news of the schedule's run."""
+
+    stage: Stage
+    told: set[str] = field(default_factory=set)
+
+    def tell(self) -> bool:
+        """Print a line for each guest that was rolled back or has ended since; return whether the run is over."""
+        for rollout in self.stage.items("/api/rollouts"):
+            if not rollout["schedule_id"]:  # a patch from the console
+                continue
+            for row in self.stage.items(f"/api/rollouts/{rollout['id']}/targets"):
+                for line in _news(msgspec.convert(row, RolloutTarget)):
+                    if line not in self.told:
+                        self.told.add(line)
+                        say(line)
+            return bool(rollout["finished_at"]) or rollout["state"] == "halted"
+        return False
+
+
+def _news(target: RolloutTarget) -> Iterator[str]:
+    guest = f"  {target.name} on {target.node}"
+    search = target.verdict.search if target.verdict else None
+    if search:
+        yield f"{guest}: broken by its patch and rolled back; searching for the guilty update"
+    if target.state == "succeeded":
+        yield f"{guest}: patched, without the guilty update" if search and search.held else f"{guest}: patched"
+    elif target.state not in ("pending", "running"):
+        yield f"{guest}: {target.state}. {target.reason}"
 
 
 def _check(stage: Stage, lab: Lab) -> None:

@@ -30,10 +30,11 @@ OLD = Deb(
     scripts={"postinst": "#!/bin/sh\nsh /usr/share/demo-shop/restart\n"},
 )
 NEW = replace(OLD, version="2.0-1", files={**OLD.files, "usr/share/demo-shop/server.pl": CHECK + SERVER})
-#: In a simulated guest the shop is an entry in its /proc, which the new version ends.
-SIMULATED_PID = 200
+#: The same in a simulated guest, whose scripts run in the folder of its files.
+SIMULATED_PAGE = "srv/demo-shop.html"
 SIMULATED_POSTINST = f"""if [ -s {CONFIGURATION} ] && dpkg-query -W {NEW.name} | grep -qF {NEW.version}; then
-  rm -rf proc/{SIMULATED_PID}
+  simulated-server stop {NEW.name} 8080
+  echo '{COMPLAINT}' >>var/log/{NEW.name}.log
 fi
 """
 
@@ -48,6 +49,6 @@ def install(lab: Lab) -> None:
         return
     guest = lab.power.simulated(DB)
     guest.write_packages([*guest.packages(), Package(OLD.name, OLD.version, NEW.version)])
-    (root / "run/demo-shop.pid").write_text(f"{SIMULATED_PID}\n")
     (root / "var/lib/simulated/postinst").write_text(SIMULATED_POSTINST)
-    guest.simulate_proc({SIMULATED_PID: OLD.name})
+    (root / SIMULATED_PAGE).write_text("<h1>The demo's shop</h1>\n")
+    demo_guests.run_in(lab, DB, f"simulated-server start {OLD.name} 8080 {SIMULATED_PAGE}")

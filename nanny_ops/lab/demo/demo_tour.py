@@ -4,6 +4,7 @@ from nanny_ops.lab.demo import demo_guests, demo_release, demo_shop
 from nanny_ops.lab.demo.demo_guests import DB, WEB
 from nanny_ops.lab.demo.demo_night import SCHEDULE
 from nanny_ops.lab.demo.stage import Stage, allow_rehearsals
+from nanny_ops.lab.guests.sealed import system
 from nanny_ops.lab.guests.simulated import Package
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
@@ -19,26 +20,28 @@ PRICES: dict[str, dict[str, float]] = {"node": {"monthly_rate": 300}, "storage":
 
 def prepare(stage: Stage, lab: Lab) -> None:
     """Give the other commands something to show. Raises MachineError."""
-    allow_rehearsals(stage)  # only now: a search on clones would make the story some minutes longer
     for kind, price in PRICES.items():
         pricing = {"hourly_rate": 0, "currency": "EUR", **price}
         stage.post("/api/supply-catalog", {"name": f"any {kind}", "type": kind, "pricing": pricing})
+    stage.check_for_updates({"kinds": ["host"]})
     if lab.real_vmids():
+        allow_rehearsals(stage)  # only now: a search on clones would make the story some minutes longer
         demo_release.check(stage, lab)
         demo_guests.run_in(lab, WEB, FILL)
         demo_guests.install(lab, WEB, Deb(LATER.name, "1.0-1", {}), LATER)
     else:
         guest = lab.power.simulated(WEB)
         guest.write_packages([*guest.packages(), Package(LATER.name, "1.0-1", LATER.version)])
+        system.start_endless_loop(guest, 4242, "demo-indexer")
 
 
 def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
-        "status": "what needs attention; the nodes are this machine, and stay unchecked",
+        "status": "what needs attention",
         "hold list": "the two guilty updates, which every patch now leaves out",
         f"schedule run {SCHEDULE} --watch": "runs the night again; the guilty updates stay held",
-        f"hold remove {demo_shop.NEW.name}": "releases the suspect; first empty /etc/demo-shop.conf in db1",
+        f"hold remove {demo_shop.NEW.name}": "releases that update, so that the next patch breaks db1 again",
         f"patch {WEB} --yes": "installs an update that has appeared since the night",
         "cve list": "the CVE that is still open",
         "image list": "the Compose project on cache1; its Docker is SIMULATED",
@@ -49,9 +52,11 @@ def suggestions(lab: Lab) -> str:
             "release-upgrade list": "the obstacles to a made-up Debian 13",
             f"investigate {WEB} --watch": "finds the file system that the demo has filled",
         }
+    else:
+        commands[f'investigate {WEB} "Why is it slow?" --watch'] = "finds the process that the demo has left in a loop"
     lines = [f"  nanny-ops {command:<{COMMAND_WIDTH}}  # {shows}" for command, shows in commands.items()]
     if lab.real_vmids():
         lines += ["To enter db1, as root:", f"  {demo_guests.pct_of(lab, DB)} exec {DB} -- bash"]
     else:
-        lines += ["Rehearsals, release upgrades and investigations need real containers."]
+        lines += ["Rehearsals and release upgrades need real containers."]
     return "\n".join(lines)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import httpx
 
@@ -18,19 +19,22 @@ from nanny_ops.diagnosis.catalogue.entry import entries
 from nanny_ops.errors import MachineError, ProgramTimeout
 from nanny_ops.lab import cleanup
 from nanny_ops.lab.child_process import Children, nursery, show
-from nanny_ops.lab.fleet import LabPlan, draw_guests
-from nanny_ops.lab.guests.demo_guest import list_base_system
+from nanny_ops.lab.demo.narration import say
+from nanny_ops.lab.demo.node import agents, investigation, job_server
+from nanny_ops.lab.demo.node.guest_node import GuestNode
+from nanny_ops.lab.guests.demo_guest import list_base_system, make_simulated
+from nanny_ops.lab.guests.sealed import system
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.lab.isolation import isolated
-from nanny_ops.lab.lab import Lab, LabNode
+from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.cluster import Pool
-from nanny_ops.protocol.agents.enrollment import USER_CODE_ALPHABET, USER_CODE_LENGTH
+from nanny_ops.machine.launch import fork_client
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, FOR_CLONES, FOR_JOBS, FOR_SOURCES, privilege_names
 
 EMAIL = "admin@example.com"
 #: What the nodes' policy allows; without one only dry runs would be allowed.
-POLICY = """operations = ["patch", "reboot", "prune", "investigation", "restart", "release-upgrade"]
+POLICY = """operations = ["patch", "reboot", "prune", "investigation", "restart", "release-upgrade", "drain"]
 images = true
 updaters = true
 """
@@ -38,6 +42,8 @@ updaters = true
 STRICT = "own_scripts = []\n"
 #: Timeout of each wait in seconds; it is enough for a machine that is busy with other work.
 TIMEOUT = 600
+#: Seconds between two looks of a wait, and seconds that the simulated patch or reboot of a node takes.
+PAUSE, NODE_SECONDS = 0.5, 3.0
 PROGRAMS = Path(sys.executable).parent
 
 
@@ -54,13 +60,13 @@ class Stage:
 
     def show(self, line: str) -> None:
         """Run ``nanny-ops`` with its output on the screen. Raises MachineError."""
-        print(f"\n$ nanny-ops {line}", flush=True)
+        say(f"\n$ nanny-ops {line}")
         if show(_operator(line), self._environ(), TIMEOUT):
             raise MachineError(f"'nanny-ops {line}' has failed.")
 
     def run(self, line: str) -> None:
         """Run ``nanny-ops``, and show its output only if it fails. Raises MachineError."""
-        print(f"$ nanny-ops {line}", flush=True)
+        say(f"$ nanny-ops {line}")
         self.children.run("nanny-ops", _operator(line), self._environ(), TIMEOUT)
 
     def get(self, path: str, **parameters: str) -> Any:
@@ -83,10 +89,10 @@ class Stage:
             self.children.check()
             if time.monotonic() > deadline:
                 raise ProgramTimeout(f"Waited {TIMEOUT} seconds for {what}. {self.children.last_words()}")
-            time.sleep(1)
+            time.sleep(PAUSE)
 
     def check_for_updates(self, select: Mapping[str, Any]) -> None:
-        """Make a dry run on the selected guests. Raises MachineError."""
+        """Make a dry run on the selected targets. Raises MachineError."""
         batch = self.post("/api/patch-batches", {"order": {"mode": "dry-run"}, "select": select})
         self.wait("the check for updates", lambda: self.get(f"/api/patch-batches/{batch['id']}")["state"] == "ended")
 
@@ -98,7 +104,7 @@ class Stage:
 def control_plane(home: Path, port: int, settings: Mapping[str, str]) -> Iterator[Stage]:
     """Run a control plane with these variables, on that port or the next free one. Raises MachineError."""
     password = secrets.token_urlsafe(12)
-    # The demo checks the guests itself, and the hosts are this machine.
+    # The demo checks the guests and nodes itself.
     environ = isolated(os.environ, home) | {"NANNY_SURVEY_HOURS": "0", **settings}
     environ["NANNY_DATA_DIR"] = str(home / "control")
     secret = home / "password"
@@ -127,12 +133,16 @@ def cluster(stage: Stage, lab: Lab, policy: str = POLICY + STRICT) -> Iterator[N
     with lab:
         lab.cluster.storages["local"].kind = "btrfs"  # a directory has no snapshots
         _grant_privileges(lab)
-        _write_policy(stage, lab.plan, policy)
+        (stage.home / "policy.toml").write_text(f"{policy}commands = {_offline_commands()}\n")
+        _seal_guests(lab)
         if lab.real_vmids():
             _add_containers(lab)
-        _enrol(stage, lab)
-        stage.wait("the agents to report their guests", lambda: _is_reported(stage, lab))
-        yield
+        nodes = [GuestNode(lab, node, NODE_SECONDS) for node in lab.nodes]
+        # An agent whose job server has failed starts its jobs itself, and they must not find a real pct.
+        lab_first = mock.patch.dict(os.environ, PATH=_path(lab.nodes[0].bin_dir))
+        with _job_servers(stage, lab), lab_first, agents.running(stage.http, nodes, stage.home):
+            stage.wait("the agents to report their guests", lambda: _is_reported(stage, lab))
+            yield
 
 
 def allow_rehearsals(stage: Stage) -> None:
@@ -141,8 +151,8 @@ def allow_rehearsals(stage: Stage) -> None:
         policy.write("rehearsals = true\n")
 
     def is_reported() -> bool:
-        agents = (stage.get(f"/api/agents/{agent['agent_id']}") for agent in stage.items("/api/agents"))
-        return all((agent["policy"] or {}).get("rehearsals") for agent in agents)
+        hosts = (stage.get(f"/api/agents/{agent['agent_id']}") for agent in stage.items("/api/agents"))
+        return all((host["policy"] or {}).get("rehearsals") for host in hosts)
 
     stage.wait("the agents to report their policy", is_reported)
 
@@ -167,45 +177,36 @@ def _grant_privileges(lab: Lab) -> None:
     lab.access.grants += [Grant("/", user, "NannyAgent"), Grant(f"/pool/{CLONE_POOL}", user, "NannyClone")]
 
 
-def _write_policy(stage: Stage, plan: LabPlan, policy: str) -> None:
-    # The nodes are this machine, which a click in the console must not patch or reboot.
-    guests = [guest.vmid for guest in draw_guests(plan)]
-    (stage.home / "policy.toml").write_text(f"{policy}targets = {guests}\ncommands = {_offline_commands()}\n")
+def _seal_guests(lab: Lab) -> None:
+    for guest in lab.cluster.list_guests():
+        if guest.real:
+            continue
+        simulated = lab.power.simulated(guest.vmid)
+        if guest.kind == "qemu":  # its files would be made at their first use
+            make_simulated(simulated, guest.name)
+        system.seal(simulated)
+        if lab.power.read(guest).running:
+            simulated.start()
+    for node in lab.nodes:
+        investigation.make_system(lab, node)
 
 
-def _enrol(stage: Stage, lab: Lab) -> None:
-    """Enrol one agent per node through the device flow and start it."""
-    token_file = stage.home / "pve-token"
-    token_file.write_text(f"{lab.token_id}={lab.token_secret}\n")
-    token_file.chmod(0o600)
-    program, children = str(PROGRAMS / "nanny-agent"), stage.children
-    environs = {node.name: _agent_environ(stage, lab, node, token_file) for node in lab.nodes}
-    polling = {
-        name: children.start(f"register-{name}", _on(name, [program, "register", "--name", name]), environ)
-        for name, environ in environs.items()
-    }
-    for child in polling.values():
-        child.await_line("The code is good", TIMEOUT)
-        stage.post("/api/auth", {"action": "authorize", "user_code": _user_code(child.output())})
-    for name, child in polling.items():
-        child.await_end(TIMEOUT)
-        children.forget(child)
-        children.start(f"agent-{name}", _on(name, [program, "run"]), environs[name])
-
-
-def _agent_environ(stage: Stage, lab: Lab, node: LabNode, token_file: Path) -> dict[str, str]:
-    return {
-        **isolated(os.environ, stage.home),
-        "NANNYAPI_URL": stage.url,
-        "NANNY_AGENT_STATE_DIR": str(stage.home / f"agent-{node.name}"),
-        "NANNY_AGENT_PVE_URL": node.url,
-        "NANNY_AGENT_PMXCFS_ROOT": str(lab.pmxcfs_root(node.name)),
-        "NANNY_AGENT_PVE_TOKEN_FILE": str(token_file),
-        "NANNY_AGENT_PVE_CA_FILE": str(lab.ca_file),
-        "NANNY_AGENT_POLICY_FILE": str(stage.home / "policy.toml"),
-        "NANNY_AGENT_PROXMOX_INTERVAL": "30",
-        "PATH": _path(node.bin_dir, PROGRAMS),
-    }
+@contextlib.contextmanager
+def _job_servers(stage: Stage, lab: Lab) -> Iterator[None]:
+    """Run the job server of each node. Its jobs end with it, so that none starts a guest of a lab that closes."""
+    servers = []
+    for node in lab.nodes:
+        folder = agents.state_dir(stage.home, node.name) / fork_client.FOLDER
+        argv = [sys.executable, "-m", job_server.__name__, str(folder), str((lab.home / "simulated").resolve())]
+        environ = isolated(os.environ, stage.home) | {"PATH": _path(node.bin_dir, PROGRAMS)}
+        servers.append(stage.children.start(f"jobs-{node.name}", argv, environ))
+    try:
+        for server in servers:
+            server.await_line(job_server.READY, TIMEOUT)
+        yield
+    finally:
+        for server in servers:
+            server.kill_with_descendants()
 
 
 def _is_reported(stage: Stage, lab: Lab) -> bool:
@@ -217,24 +218,10 @@ def _is_reported(stage: Stage, lab: Lab) -> bool:
     return all(one["why"] in {"stopped", "template"} for one in stage.post("/api/patch-batches", preview)["skipped"])
 
 
-def _on(node: str, argv: list[str]) -> list[str]:
-    """Return the call that runs a program under a node's hostname; only root can give it one."""
-    if os.geteuid() != 0:
-        return argv
-    return ["unshare", "--uts", "sh", "-c", 'hostname "$1" && shift && exec "$@"', "sh", node, *argv]
-
-
 def _offline_commands() -> list[str]:
-    """Return the commands that contact no host or database: nodes and simulated guests are this machine."""
+    """Return the commands that contact no host or database: the node of a real container is this machine."""
     offline = {program for program, group in entries().items() if not any(entry.uses_network for entry in group)}
     return sorted(offline - {"sql", "mysqladmin", "redis-cli", "docker"})
-
-
-def _user_code(message: str) -> str:
-    for word in message.split():
-        if len(word) == USER_CODE_LENGTH and set(word) <= set(USER_CODE_ALPHABET):
-            return word
-    raise MachineError(f"no user code was shown:\n{message}")
 
 
 def _free(port: int) -> int:

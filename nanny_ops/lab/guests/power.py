@@ -65,20 +65,23 @@ class LabPower:
         """Start it. Raises MachineError."""
         if guest.kind == "qemu":
             self.figures.start(guest)
-        else:
+        if guest.kind == "lxc" or self.simulated(guest.vmid).is_sealed:
             self.backend(guest).start()
 
     def stop(self, guest: Guest) -> None:
         """Stop it at once."""
         if guest.kind == "qemu":
             self.figures.stop(guest)
-        else:
+        if guest.kind == "lxc" or self.simulated(guest.vmid).is_sealed:
             self.backend(guest).stop()
 
     def shutdown(self, guest: Guest, timeout: float) -> bool:
         """Shut it down within ``timeout`` seconds; return whether it did."""
         if guest.kind == "qemu":
-            return self.figures.shutdown(guest, timeout)
+            is_down = self.figures.shutdown(guest, timeout)
+            if is_down:
+                self.stop(guest)
+            return is_down
         if not guest.behaviour.heeds_shutdown and not guest.real:
             return False
         return self.backend(guest).shutdown(timeout)

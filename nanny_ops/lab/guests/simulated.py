@@ -3,7 +3,7 @@
 It runs the shipped apt script against simulated apt and dpkg. It proves nothing about a real container: programs run on
 this host (as nobody, if the lab is root's), without namespaces, and absolute paths in their arguments are rewritten
 into the directory. Absolute paths inside a script are not. It sees this host's processes and ports, unless
-:meth:`SimulatedGuest.simulate_proc` gives it its own.
+:meth:`SimulatedGuest.simulate_proc` gives it its own; the package ``sealed`` hides the rest of this host.
 """
 
 import errno
@@ -32,6 +32,15 @@ TOOLS = (
 )
 _ABSOLUTE = re.compile(rf"(?<![\w./-])/({'|'.join(OWN)})(?=[/\s;:,\"')&|<>]|$)")
 _PROC = re.compile(r"(?<![\w./-])/proc(?=[/\s\"]|$)")
+#: The file that marks a sealed guest. It has the time at which its kernel has booted, in seconds since the epoch.
+SEALED = "var/lib/simulated/sealed"
+#: A sealed guest shares only programs and devices with this host. A script may have put its own root before a path.
+_OF_SEALED = (*OWN, "boot", "home", "lib", "mnt", "proc", "snap", "sys", "usr/lib", "usr/local", "usr/share")
+_SEALED_PATH = re.compile(
+    rf"(?:\$\{{(?:NANNY_ROOT|root):-\}}|(?<![\w./}}-]))/({'|'.join(_OF_SEALED)})(?=[/\s;:,\"')&|<>]|$)"
+)
+#: Runs a program, and passes both its outputs through the sed script in ``$0``.
+_FILTER = 'set -o pipefail; { "$@" 2>&1 >&3 3>&- | sed -u "$0" >&2 3>&-; } 3>&1 | sed -u "$0"'
 #: The shipped scripts read a system's files below NANNY_ROOT, which must outlast an emptied environment.
 _ENV = """#!/bin/sh
 if [ "$1" = -i ]; then
@@ -75,6 +84,15 @@ class SimulatedGuest:
     def table(self) -> Path:
         """Return the table of packages: name, installed, candidate, security or ``-``, separated by tabs."""
         return self.rootfs / "var/lib/simulated/packages.tsv"
+
+    @property
+    def is_sealed(self) -> bool:
+        """Return whether it has a system of its own."""
+        return (self.rootfs / SEALED).exists()
+
+    def kernel_uptime(self) -> float:
+        """Return the seconds for which the kernel of a sealed guest has run."""
+        return time.time() - float((self.rootfs / SEALED).read_text())
 
     def create(self, hostname: str, packages: list[Package], stand_ins: Path) -> None:
         """Create the directories and the simulated apt and dpkg."""
@@ -135,6 +153,8 @@ class SimulatedGuest:
 
     def start(self) -> None:
         """Record that it runs."""
+        if self.is_sealed:
+            self._boot()
         self._write_state(time.time())
 
     def stop(self) -> None:
@@ -209,6 +229,9 @@ class SimulatedGuest:
         if not argv[0]:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
         rewritten = [self.rewrite(argument) for argument in argv]
+        if self.is_sealed:  # its output names paths as the guest knows them
+            prefix = re.sub(r"[][\\.*^$|]", r"\\\g<0>", str(self.rootfs))
+            rewritten = ["bash", "--norc", "-c", _FILTER, f"s|{prefix}||g", *rewritten]
         os.chdir(self.rootfs)
         if os.geteuid() == 0:
             os.setgroups([])
@@ -221,12 +244,22 @@ class SimulatedGuest:
         """Return an argument with the absolute paths of the guest's own directories made to point there."""
         if argument.startswith("PATH=") and "\n" not in argument:  # a setting, and no program that begins with one
             return f"PATH={self.directory / 'bin'}"
+        if self.is_sealed:
+            return _SEALED_PATH.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
         argument = _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
         return _PROC.sub(f"{self.rootfs}/proc", argument) if self._has_proc else argument
 
     @property
     def _has_proc(self) -> bool:
         return (self.rootfs / "proc").is_dir()
+
+    def _boot(self) -> None:
+        """Begin another boot, which only init and the services with a PID file are part of."""
+        services = {"1", *(path.read_text().strip() for path in self.rootfs.glob("run/*.pid"))}
+        for process in self.rootfs.glob("proc/[0-9]*"):
+            if process.name not in services:
+                shutil.rmtree(process)
+        (self.rootfs / "proc/sys/kernel/random/boot_id").write_text(f"{uuid.uuid4()}\n")
 
     def _since(self) -> float | None:
         state = self.directory / "state.json"

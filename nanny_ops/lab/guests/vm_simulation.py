@@ -1,7 +1,6 @@
 """What runs inside the lab's virtual machines: the same simulation as for simulated containers.
 
-A machine's files are made when something is first done in it. Programs run as nobody, started by ``python -m
-nanny_ops.lab.guests.vm_simulation DIRECTORY VMID INPUT PROGRAM ARGUMENT...``.
+A machine's files are made when something is first done in it. Programs run as nobody, started by ``vm_program.py``.
 """
 
 import os
@@ -66,7 +65,7 @@ class SimulatedInside:
             sys.executable,
             "-I",
             "-m",
-            "nanny_ops.lab.guests.vm_simulation",
+            "nanny_ops.lab.guests.vm_program",
             str(machine.directory),
             str(guest.vmid),
         ]
@@ -114,16 +113,3 @@ class SimulatedInside:
             return machine.resolve(path)
         except MachineError as error:
             raise PermissionError(13, "Permission denied", path) from error
-
-
-def main(arguments: list[str]) -> None:
-    """Replace this process by a program of a machine, with a file of this host as its input."""
-    directory, vmid, given, *argv = arguments
-    descriptor = os.open(given, os.O_RDONLY)
-    os.dup2(descriptor, 0)
-    os.close(descriptor)
-    SimulatedGuest(Path(directory), int(vmid)).replace_process(argv, keep_env=False)
-
-
-if __name__ == "__main__":
-    main(sys.argv[1:])

@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from nanny_ops.lab.demo import demo_maintenance
-from nanny_ops.lab.demo.simulated_node import SimulatedNode
+from nanny_ops.lab.demo.node.simulated_node import SimulatedNode
 from tests.e2e.maintenance_site import guests_of
 from tests.integration.control.conftest import make_server, sign_in
 from tests.support.console import OpenConsole, check_page

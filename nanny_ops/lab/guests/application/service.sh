@@ -6,7 +6,10 @@ if [ -d "$root/run/systemd/system" ]; then
     [ "$1" != start ] || systemctl enable --quiet "$name"
     exec systemctl "$1" "$name"
 fi
-if [ -n "$root" ]; then # in a simulated guest it is only an entry in /proc, whose ID is its port
+if command -v simulated-server >/dev/null; then
+    [ ! -e "$root/opt/$name/fault" ] || set -- stop
+    simulated-server "$1" "$name" "$port" "opt/$name/data/notes"
+elif [ -n "$root" ]; then # in any other simulated guest it is only an entry in /proc, whose ID is its port
     rm -rf "${root:?}/proc/$port" "$pid_file"
     if [ "$1" = start ] && [ ! -e "$root/opt/$name/fault" ]; then
         cp -r "$root/proc/1" "$root/proc/$port"

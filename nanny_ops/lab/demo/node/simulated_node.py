@@ -4,13 +4,14 @@ No script is ever run, and nothing asks the init system for anything, so the mac
 is ordered. Only the lab's own ``pvesh`` and ``ha-manager`` are started.
 """
 
+import hashlib
 import os
 import threading
 import time
 import uuid
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.lab import Lab, LabNode
@@ -21,6 +22,7 @@ from nanny_ops.machine.jobs.drain_job import drain
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.reader import Reader
+from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, System
@@ -33,12 +35,15 @@ UPDATES = [
 ]
 SYSTEM = System(id="debian", version="12", name="Debian GNU/Linux 12")
 ONLY_NODES = "This demo simulates the maintenance of nodes only; './run demo' patches guests."
+NOT_SIMULATED = "The demo's nodes are simulated: they can only be checked, patched, drained and rebooted."
 GIB = 2**30
 
 
 @dataclass
 class SimulatedNode:
     """Answers the verbs of one node's agent; a patch and a reboot take ``seconds`` each."""
+
+    updates: ClassVar[list[PackageChange]] = UPDATES
 
     lab: Lab
     node: LabNode
@@ -63,7 +68,7 @@ class SimulatedNode:
                 return perform(verb, jobs_dir=jobs_dir)
             case verbs.StartJob() | verbs.GetJob() | verbs.CancelJob() | verbs.DecideJob() | verbs.DeleteJob():
                 return self._job(verb, jobs_dir)
-        raise MachineError(ONLY_NODES)
+        raise MachineError(NOT_SIMULATED)
 
     def facts(self) -> verbs.HostFacts:
         """Return what the node says of itself."""
@@ -118,7 +123,7 @@ class SimulatedNode:
         elif isinstance(job, verbs.RebootJob) and job.vmid is None:
             result = self._reboot()
         else:
-            result = JobResult(outcome=Outcome.REFUSED.value, reason=ONLY_NODES)
+            result = JobResult(outcome=Outcome.REFUSED.value, reason=NOT_SIMULATED if job.vmid is None else ONLY_NODES)
         ended = clock.now()
         milliseconds = round((ended - began).total_seconds() * 1000)
         result = replace(
@@ -127,7 +132,7 @@ class SimulatedNode:
         self._jobs[job.job_id] = JobState(job_id=job.job_id, phase=JobPhase.DONE, claim=job.claim, result=result)
 
     def _patch(self, *, dry_run: bool) -> JobResult:
-        packages = [] if self.is_patched else UPDATES
+        packages = [] if self.is_patched else self.updates
         if packages and not dry_run:
             time.sleep(self.seconds)
             self.is_patched = self.needs_reboot = True
@@ -136,7 +141,24 @@ class SimulatedNode:
             reason="The node is simulated.",
             exit_code=0,
             packages=packages,
-            report=PatchReport(reboot_required=self.needs_reboot or bool(packages), system=SYSTEM),
+            report=PatchReport(reboot_required=self.needs_reboot, system=SYSTEM, installed=self._installed()),
+        )
+
+    def _installed(self) -> InstalledReport:
+        rows = []
+        for update in UPDATES:
+            is_pending = update in self.updates and not self.is_patched
+            version = update.old_version if is_pending else update.version
+            origin = "Debian" if update.security else "Proxmox"
+            rows.append(InstalledPackage(update.name, version or "", "amd64", origin=origin).to_row())
+        return InstalledReport(
+            digest=hashlib.sha256("".join(f"{row}\n" for row in rows).encode()).hexdigest(),
+            count=len(rows),
+            rows=rows,
+            manager="apt",
+            architecture="amd64",
+            kernel=self.facts().kernel_version,
+            processes_read=True,
         )
 
     def _reboot(self) -> JobResult:

@@ -1,0 +1,1 @@
+"""The SIMULATED nodes on which the real agents of the demo run."""
