@@ -150,7 +150,7 @@ def test_the_demo_tells_its_story_and_takes_the_everyday_and_all_reading_command
 
 def assert_the_story(shown: str) -> None:
     lines, words = [line for line in shown.splitlines() if "still at work" not in line], " ".join(shown.split())
-    assert [line.split()[0] for line in lines[1:4]] == ["address", "login", "password"]
+    assert [line.split()[0] for line in lines[2:5]] == ["address", "login", "password"]
     assert len(lines) <= MAX_LINES, shown
     assert not re.search(r"(?m)^(Get|Ign|Hit):|perhaps in need|Traceback", shown), shown
     for told in ("SIMULATED", "held back", "5 patched", "demo-shop no longer runs", "demo-webmail 1.0.0 to 1.1.0"):
@@ -158,7 +158,7 @@ def assert_the_story(shown: str) -> None:
     assert "demo-shop 2.0-1" in words, shown
     assert "demo-notes 1.1.0" in words, shown
     assert '/var/log/demo-shop.log said: "/etc/demo-shop.conf: the setting legacy_cart has been' in words, shown
-    assert "setup page, so its data may be lost" in words, shown
+    assert "now shows the application's setup page" in words, shown
     assert "Watches are shortened" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
 
@@ -302,7 +302,7 @@ def test_without_root_the_demo_tells_the_same_story_and_takes_the_commands_of_th
     assert "demo-indexer (PID 4242) is spinning" in diagnosis
     assert "Leads" not in diagnosis, diagnosis
     assert "legacy_cart" in terminal.output("report --full")
-    assert "demo-fonts" in terminal.output("patch logs web1")
+    assert "demo-fonts" in terminal.output("patch log web1")
     assert "rolled back" in terminal.output("snapshot rollback web1 --yes")
     assert "pve-manager" in terminal.output("patch pve1 --dry-run")
     for guest in ("cache1", "web-vm1"):

@@ -33,6 +33,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")
     parser.add_argument("--maintenance", action="store_true", help="Show a node maintenance on simulated nodes.")
     options = parser.parse_args(argv)
+    print("Starting a control plane in a temporary folder.", flush=True)
     logging.basicConfig(handlers=[_errors_only()])
     home = Path(tempfile.mkdtemp(prefix="home-"))
     try:

@@ -259,6 +259,8 @@ class SimulatedGuest:
         for process in self.rootfs.glob("proc/[0-9]*"):
             if process.name not in services:
                 shutil.rmtree(process)
+        started = round(self.kernel_uptime() * 100)
+        (self.rootfs / "proc/1/stat").write_text(f"1 (init) S{' 0' * 18} {started}{' 0' * 30}\n")
         (self.rootfs / "proc/sys/kernel/random/boot_id").write_text(f"{uuid.uuid4()}\n")
 
     def _since(self) -> float | None:
