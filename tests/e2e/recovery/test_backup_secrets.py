@@ -12,7 +12,7 @@ import pytest
 
 from nanny_ops.cli.operator.server import backup
 from nanny_ops.cli.operator.server.recovery.installation import Installation
-from nanny_ops.control.admin import certificate
+from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.protocol.text.clock import now
 from tests.e2e.recovery.plane_machine import PlaneMachine
 
@@ -68,7 +68,7 @@ def test_a_new_machine_gets_each_secret_with_its_rights(old: PlaneMachine, new: 
 
     settings, secret = new.server.settings, new.root / "etc/credstore/nanny-ops.secret-key"
     assert (settings.public_url, settings.data_dir) == (old.url.replace(old.name, new.name), new.data)
-    assert {old.name, new.name} < set(certificate.names_of((new.tls / "cert.pem").read_bytes()))
+    assert {old.name, new.name} < set(admin_certificate.names_of((new.tls / "cert.pem").read_bytes()))
     assert (new.tls / "ca-key.pem").read_text() == (old.tls / "ca-key.pem").read_text()
     ssh_key = new.etc / "restored/playbook_ssh_key_file"
     assert (settings.playbook_ssh_key_file, ssh_key.read_text()) == (ssh_key, "for playbooks")

@@ -17,7 +17,7 @@ from pydantic import ValidationError
 from nanny_ops.cli.operator.server.recovery import saved_files
 from nanny_ops.cli.operator.server.recovery.installation import Installation
 from nanny_ops.cli.operator.server.recovery.saved_files import CA, CA_KEY, CERTIFICATE, CREDENTIAL, KEY, NAMED, SETTINGS
-from nanny_ops.control.admin import certificate
+from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.admin.backup import SavedFile, Unpacked
 from nanny_ops.control.fleet import interface
 from nanny_ops.control.settings import Settings
@@ -216,9 +216,9 @@ def _tls_files(saved: Files, directory: Path, url: str) -> dict[Path, SavedFile 
     """Return the CA with a valid certificate for the URL, and for the former names, which the agents still verify."""
     contents = {name: saved[name].content for name in TLS_MODES if name in saved}
     if contents.keys() == TLS_MODES.keys():
-        names = list(dict.fromkeys([urlsplit(url).hostname or "", *certificate.names_of(contents[CERTIFICATE])]))
-        if certificate.get_renewal_reason(contents[CA], contents[CERTIFICATE], names, clock.now()):
-            fresh = certificate.issue(certificate.Pair(contents[CA], contents[CA_KEY]), names, clock.now())
+        names = list(dict.fromkeys([urlsplit(url).hostname or "", *admin_certificate.names_of(contents[CERTIFICATE])]))
+        if admin_certificate.get_renewal_reason(contents[CA], contents[CERTIFICATE], names, clock.now()):
+            fresh = admin_certificate.issue(admin_certificate.Pair(contents[CA], contents[CA_KEY]), names, clock.now())
             contents |= {KEY: fresh.key, CERTIFICATE: fresh.certificate + contents[CA]}
     return {
         directory / PurePosixPath(name).name: SavedFile(contents[name], mode) if name in contents else None
