@@ -1,5 +1,6 @@
 """The work of a schedule: its rollout, its node maintenance, or the orders that its agents hold."""
 
+import shlex
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
@@ -93,7 +94,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
     except NannyError as error:  # raised before anything is written
         if _are_all_left_alone(tx, schedule, now):
             return Started("open", "", "All its guests are left alone.")
-        return Started("open" if held else "failed", "", f"{note} {error.message}".strip())
+        return Started("open" if held else "failed", "", f"{note} {error.message}{_way_out(tx, schedule, now)}".strip())
 
 
 def blockage(tx: Tx, schedule: Schedule) -> Started | None:
@@ -191,6 +192,15 @@ def is_replaced(tx: Tx, schedule: Schedule, earlier: StoredOrder) -> bool:
     is_untested = any(target.outcome == Outcome.UNTESTED for target in rollout_store.in_state(tx, progress, "failed"))
     reason = rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1])
     return progress.state == "halted" and (bool(reason) or is_untested)
+
+
+def _way_out(tx: Tx, schedule: Schedule, now: datetime) -> str:
+    """Return a further sentence for a schedule whose selection matches nothing any more."""
+    chosen = schedule_terms.choose(tx, schedule, now, can_wait=True)
+    if chosen.targets or any(item.why != "gone" for item in chosen.skipped):
+        return ""
+    name = shlex.quote(schedule.name)
+    return f" Run 'nanny-ops schedule change {name}' with other targets, or remove the schedule."
 
 
 def _are_all_left_alone(tx: Tx, schedule: Schedule, now: datetime) -> bool:

@@ -160,6 +160,14 @@ def test_a_schedule_whose_rule_has_run_out(home: Forgotten) -> None:
     assert list(home.problems()) == ["no_destination"]
 
 
+def test_a_run_whose_guests_are_gone_says_how_to_select_others(home: Forgotten) -> None:
+    home.run("schedule add weekly sat 02:00 --time-zone UTC --vmid 901")
+    del home.guests[901]
+    home.live()
+    reason = home.api.post("/api/schedules/weekly/run").raise_for_status().json()["last_run"]["reason"]
+    assert "'nanny-ops schedule change weekly' with" in reason
+
+
 def use(home: Forgotten, printed: str, path: str) -> None:
     secret = max(re.findall(r"\S+", printed), key=len)
     home.api.get(path, headers={"Authorization": f"Bearer {secret}"}).raise_for_status()
