@@ -50,7 +50,8 @@ STORIES = {
         patch release <operations>; patch run --all --apply; patch batch cancel <patch_batches>; reboot run pve1
         reboot cancel <operations>; reboot now web1 --yes --no-wait; order cancel <operations>
         order run reboot pve1; order cancel <operations>; rollout start all --all --apply
-        rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>; rollout abort <rollouts>
+        rollout pause <rollouts>; rollout resume <rollouts>; rollout skip-ring <rollouts>
+        rollout start again --all --apply; rollout abort <rollouts>
     """,
     "access": """
         token add --name ci --scope read; token revoke <tokens>; enrollment-token add --name new
