@@ -35,6 +35,10 @@ class FleetCalls(Calls):
         """Show what needs attention, the fleet in numbers, and the next runs of schedules."""
         return self._record(wire.FleetOverview, self._json(self._send("GET", "/api/overview", repeatable=True)))
 
+    def mark_seen(self, name: str) -> wire.Attention:
+        """Hide the overview's item of a guest or host until its next failure. Raises NotFound, Conflict, Forbidden."""
+        return self._record(wire.Attention, self._json(self._send("PUT", f"/api/overview/seen/{segment(name)}")))
+
     def upkeep(self, limit: int = PAGE, **filters: str) -> list[dict[str, Any]]:
         """List the patch status of hosts and guests; filters are state, support, security and restart."""
         return list(self._every("/api/upkeep", filters, limit))

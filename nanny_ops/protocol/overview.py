@@ -11,6 +11,8 @@ class Attention:
     title: str
     detail: str
     url: str
+    #: The id of the guest, or of a host's agent, if the item can be marked as seen.
+    target_id: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,3 +42,11 @@ class FleetOverview:
     left_alone: str = ""
     #: The names of the paused schedules; one whose pause has an end also has a next run.
     paused: list[str] = field(default_factory=list)
+    #: The guests whose failure has left nothing to do; their ``tone`` is ok.
+    handled: list[Attention] = field(default_factory=list)
+    #: The names of the guests and hosts that need repair, also of those that were marked as seen.
+    to_repair: list[str] = field(default_factory=list)
+    #: The updates that are held back, each with the names of the guests and hosts that go without it.
+    held: dict[str, list[str]] = field(default_factory=dict)
+    #: The last twelve weeks, as one line.
+    history: str = ""

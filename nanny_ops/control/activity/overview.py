@@ -1,32 +1,33 @@
-"""What needs attention in a fleet, apart from the updates of guests, and recent activity."""
+"""All that the overview and ``nanny-ops status`` are made of, apart from the updates of guests."""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import failures as standing_failures
-from nanny_ops.control.activity import order_history, repairs
+from nanny_ops.control.activity import failures, order_history
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
-from nanny_ops.control.activity.repairs import NeededRepair
 from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.agents import agent_service
-from nanny_ops.control.agents.store import agent_store, policy_store
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import agent_problem, fleet, patch_status
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
-from nanny_ops.control.notifications import heartbeat, step_event
+from nanny_ops.control.guest_state import held, present, seen
+from nanny_ops.control.guest_state.history import History
+from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.installation import problems as installation_problems
+from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
@@ -42,7 +43,7 @@ from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
 from nanny_ops.protocol.text.clock import stamp
 
-#: How long a failure needs attention: one from Friday night is still shown on Monday.
+#: How long a failed task, or an order other than a patch, is listed: from Friday night to Monday.
 FAILURES_FOR = timedelta(days=3)
 #: Examples of each kind.
 MAX_SHOWN = 5
@@ -50,6 +51,8 @@ MAX_SHOWN = 5
 MAX_SCHEDULES = 200
 #: Failed tasks that are read; the attempts at one thing are shown as one.
 MAX_TASKS = 100
+#: Failed orders that are read.
+MAX_FAILURES = 100
 
 
 @dataclass(frozen=True)
@@ -67,25 +70,28 @@ class Overview:
     schedules: list[Schedule]
     #: Upgrades that wait for a repair.
     waits: list[tuple[NamedOrder, RepairWait]]
-    repairs: list[NeededRepair]
+    history: History
+    #: The items of guests and hosts, the worst first: those that are listed, and those that were marked as seen.
+    states: list[State]
+    seen: list[State]
+    #: Failed orders that are of no guest or host, and the number of all that no item tells.
     failures: list[NamedOrder]
     failure_count: int
-    recent: list[NamedOrder]
     last_day: dict[str, int]
-    #: The warnings of policies by the id of their agent.
-    policy_warnings: dict[str, str]
-    #: Recent patches that were completed, but left their target degraded or unknown, had no protection, or whose
-    #: update of an image or an application has failed.
-    doubtful: list[NamedOrder]
     cves: cve_attention.CveAttention
     #: Open and muted findings.
     findings: list[Finding]
-    failing_heartbeats: list[heartbeat.Failing]
-    holds: ChosenHolds
-    #: By the id of an order above: the rollout that it has halted, and whether the schedule goes on by itself.
+    installation: list[Problem]
+    held: held.HeldUpdates
+    #: By the id of a listed machine: the rollout that it has halted, and whether the schedule goes on by itself.
     halts: dict[str, tuple[Rollout, bool]]
     #: The ids of the guests that the admin has excluded, or has left out of their schedules.
     unpatched: set[str]
+
+    @property
+    def broken(self) -> list[State]:
+        """Return the items of the machines that need repair, seen or not."""
+        return [state for state in (*self.states, *self.seen) if state.needs_repair]
 
 
 def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
@@ -93,16 +99,21 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     active = [
         agent for agent in agent_store.page(tx, person.teams, patch_status.MAX_ROWS, 0)[0] if agent.status != "revoked"
     ]
-    failures, count = standing_failures.standing(tx, order_history.visible(person), now - FAILURES_FOR, MAX_SHOWN)
     last_day = order_history.visible(person, since=now - timedelta(days=1))
     maintenances, _ = order_history.page(tx, order_history.visible(person, "maintenance", state="open"), fleet.MAX_ROWS)
     tasks = fleet.tasks(tx, person, MAX_TASKS, 0, TaskFilter(), now).items
     schedules, _ = schedule_view.page(tx, person, MAX_SCHEDULES, 0, "", now)
-    doubtful = caveat_store.doubtful(tx, person.teams, now - FAILURES_FOR, MAX_SHOWN + 1)
-    doubtful = [order for order in doubtful if not step_event.is_repair_check(tx, order)]
     stopped = [row for state in STOPPED for row in rollout_view.page(tx, person, MAX_SHOWN, 0, state=state)[0]]
-    halts = _halts(tx, stopped, {order.id for order in (*failures, *doubtful[:MAX_SHOWN])})
     unpatched = {key for team_id in person.teams for key in schedule_cover.unpatched_by_choice(tx, team_id, now)}
+    history, holds = History(tx, person.teams, settings, now), ChosenHolds(tx, person.teams, settings, now, unpatched)
+    failed, count = activity_store.standing_failures(
+        tx, order_history.visible(person), now - FAILURES_FOR, MAX_FAILURES
+    )
+    by_id = present.find(tx, person, history, holds, now)
+    by_id, others = failures.merge(by_id, history.machines, order_history.with_names(tx, failed))
+    states = sorted(by_id.values(), key=lambda state: state.rank)
+    unseen = [state for state in states if not seen.is_seen(tx, state)]
+    halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -114,17 +125,16 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         maintenances=[row for row in maintenances if row.state in STOPPED],
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
-        failures=order_history.with_names(tx, failures),
-        failure_count=count,
-        repairs=repairs.needed(tx, person.teams),
-        recent=order_history.page(tx, last_day, MAX_SHOWN)[0],
+        history=history,
+        states=unseen,
+        seen=[state for state in states if seen.is_seen(tx, state)],
+        failures=others[:MAX_SHOWN],
+        failure_count=len(others) + count - len(failed),
         last_day=activity_store.count_by_status(tx, last_day),
-        doubtful=order_history.with_names(tx, doubtful),
-        policy_warnings=policy_store.warnings(tx, person.teams),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
-        failing_heartbeats=heartbeat.failing(tx, person.teams, now),
-        holds=ChosenHolds(tx, person.teams, settings, now, unpatched),
+        installation=installation_problems.find(tx, person.teams, settings, now),
+        held=held.find(tx, history.machines, holds, by_id, unpatched),
         halts=halts,
         unpatched=unpatched,
     )
@@ -135,12 +145,13 @@ def _waits(tx: Tx, person: Person) -> list[tuple[NamedOrder, RepairWait]]:
     return [(named, wait) for order, wait in found for named in order_history.with_names(tx, [order])]
 
 
-def _halts(tx: Tx, stopped: list[Rollout], shown: set[str]) -> dict[str, tuple[Rollout, bool]]:
-    """Return the rollouts that were halted by one of the orders that are shown."""
+def _halts(tx: Tx, stopped: list[Rollout], shown: list[State]) -> dict[str, tuple[Rollout, bool]]:
+    """Return the rollouts that were halted by one of the machines that are shown."""
     found = {}
     for rollout in stopped:
-        causes = [key for target in rollout_halt.causes(tx, rollout.id) for key in target.orders.ids()]
-        if cause := next((key for key in causes if key in shown), None):
+        places = {target.place for target in rollout_halt.causes(tx, rollout.id)}
+        causes = (one.machine.id for one in shown if one.parent_id == rollout.id and one.machine.place in places)
+        if cause := next(causes, None):
             schedule_id, order = rollout_store.get(tx, rollout.id).schedule_id, order_store.find(tx, rollout.id)
             schedule = schedule_store.get(tx, schedule_id) if schedule_id else None
             found[cause] = rollout, bool(schedule and order and work.is_replaced(tx, schedule, order))

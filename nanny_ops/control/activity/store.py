@@ -10,13 +10,12 @@ from sqlalchemy import ColumnElement, and_, func, select
 
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.prune import PUT_OFF
-from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
 State = Literal["", "open", "failed", "completed"]
@@ -84,10 +83,9 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     failed = select(operations.c.id).where(
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
-    failed = failed.where(operations.c.request["clone_only"].as_boolean().is_(None))  # the failed patch says it
     failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
     chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
-    chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~caveat_store.has_passed_in_rollout()
+    chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~_is_told_by_a_state()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)
     )
@@ -95,13 +93,18 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
     return found, total_of(tx, operations, chosen, len(found), limit, 0)
 
 
-def was_patched_since(tx: Tx, scope: str, target: str, since: datetime) -> bool:
-    """Return whether a later patch of a target has succeeded; ``target`` is as in an order."""
-    query = select(operations.c.id).join(agents, agents.c.id == operations.c.agent_id)
-    query = query.where(func.coalesce(agents.c.cluster_pk, agents.c.id) == scope, operations.c.target == target)
-    query = query.where(operations.c.kind == "patch", operations.c.request["mode"].as_string() == "apply")
-    query = query.where(operations.c.status == Status.COMPLETED, operations.c.created_at > since)
-    return tx.connection.execute(query.limit(1)).first() is not None
+def _is_told_by_a_state() -> ColumnElement[bool]:
+    """Return the condition for a patch of a known machine, or a part of a rollout; ``guest_state`` has their ends."""
+    is_patch = (operations.c.kind == "patch") & operations.c.request["mode"].as_string().is_not_distinct_from("apply")
+    is_patch &= operations.c.vmid.is_(None) | guest_orders.GUEST_ID.is_not(None)
+    work = operations.alias()
+    rollout = select(work.c.id).where(
+        work.c.id == func.coalesce(operations.c.parent_id, operations.c.id),
+        work.c.kind == "rollout",
+        work.c.request["policy"]["mode"].as_string() == "apply",
+        (work.c.id != operations.c.id) | (work.c.outcome == Outcome.PARTIAL),
+    )
+    return is_patch | rollout.correlate(operations).exists()
 
 
 def _is_no_failure() -> ColumnElement[bool]:

@@ -6,9 +6,8 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import order_history, repairs
+from nanny_ops.control.activity import order_history
 from nanny_ops.control.activity.order_history import NamedOrder
-from nanny_ops.control.activity.repairs import NeededRepair
 from nanny_ops.control.agents.agent_service import seen_by
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -18,6 +17,8 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
+from nanny_ops.control.guest_state import repairs
+from nanny_ops.control.guest_state.repairs import NeededRepair
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, review_store

@@ -204,6 +204,16 @@ def page(
     return rows, len(found)
 
 
+def rows_of(tx: Tx, teams: Collection[str], ids: Collection[str], now: datetime) -> dict[str, UpkeepRow]:
+    """Return the rows of some guests by their ids, and of hosts by those of their agents."""
+    hosts = [item for item in agent_store.page(tx, teams, MAX_ROWS, 0)[0] if item.id in ids]
+    guests = [item for item in selection_store.listed_guests(tx, teams) if item.id in ids]
+    targets: list[Agent | AnyGuest] = [*hosts, *guests]
+    assessed, known = assess(tx, hosts, guests, unreported(tx, guests, now), now), _known(tx, {}, {}, hosts, (), now)
+    clusters = proxmox_store.cluster_names(tx, {item.cluster_pk for item in targets if item.cluster_pk})
+    return {item.id: _row(assessed[item.id], item, known, clusters) for item in targets}
+
+
 def of_guests(tx: Tx, guests: Sequence[proxmox_store.Guest], now: datetime) -> dict[str, dict[str, Any]]:
     """Return the patch status of each guest for lists, by our id."""
     return {

@@ -40,6 +40,7 @@ from nanny_ops.control.patching.forecast_protection import GuestSetting, Shield,
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.scripts.store import signature_store
+from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.agents.feature import BACKUP_FALLBACK, RESTART_SERVICES, WAY_BACK_CHECK
@@ -172,7 +173,11 @@ class Forecast:
         script_id = self._draft(machine)[0]
         if machine.agent is None or not script_id:
             return ""
-        return script_support.obstacle(machine.agent, scripts.named(self._tx, script_id, [self._team_id]), feature)
+        return script_support.obstacle(machine.agent, self._script(script_id), feature)
+
+    def _script(self, script_id: str) -> Script:
+        key = "script of a forecast", self._team_id, script_id
+        return self._tx.found(key, lambda: scripts.named(self._tx, script_id, [self._team_id]))
 
     def _guest(self, machine: Candidate) -> proxmox_store.Guest | None:
         """Return a guest with its configuration, unless the work changes nothing."""
@@ -194,7 +199,7 @@ class Forecast:
         if not allows_own_scripts(policy.own_scripts, machine.target):  # it gets its agent's version in any case
             return
         if script_id := self._draft(machine)[0]:
-            script = scripts.named(self._tx, script_id, [self._team_id])
+            script = self._script(script_id)
             if newer := scripts.replacement_of(script):
                 pinned = f"Its node pins an earlier version of the script {script.name}, so it gets that."
                 yield f"{pinned} {how_to_allow(newer)}"

@@ -23,7 +23,6 @@ from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportTarget
-from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict, VerdictReason
 
 
@@ -114,9 +113,9 @@ def intended(tx: Tx, subject: Subject) -> dict[tuple[str, str], str]:
     """Return why a plan has left targets out as intended, or what keeps them current, by target and name."""
     if subject.parent is None or subject.parent.kind != "rollout":
         return {}
-    left_out = rollout_store.get_plan(tx, subject.parent.id)[1]
+    left_out = rollout_store.left_out(tx, subject.parent.id)
     return {
-        (item["target"], item["name"]): item.get("kept_by") or item["why"] for item in left_out if _is_intended(item)
+        (item["target"], item["name"]): item.get("kept_by") or item["why"] for item in left_out if is_intended(item)
     }
 
 
@@ -141,7 +140,7 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
             facts = _Facts(node.name, "host", node.name, state, step, reason=node.reason)
             yield host_key(node.agent_id), replace(facts, verdict=maintenance_verdict.of(tx, subject.parent, node))
         return
-    rows = rollout_store.target_page(tx, subject.parent.id, MAX_TARGETS, 0)[0]
+    rows = rollout_store.targets_among(tx, subject.parent.id, subject.only)
     rechecked = recheck.results(tx, rows)
     for row in rows:
         is_host = target_key.parse(row.target).is_host
@@ -165,18 +164,18 @@ def _left_out(tx: Tx, subject: Subject, known: set[tuple[str, str]]) -> list[Rep
             result=_result_of_left_out(item).value,
             verdict=_of_left_out(item),
         )
-        for item in rollout_store.get_plan(tx, subject.parent.id)[1]
+        for item in rollout_store.left_out(tx, subject.parent.id)
         if item["why"] != "template" and (item["target"], item["name"]) not in known
     ]
 
 
-def _is_intended(item: Mapping[str, str]) -> bool:
+def is_intended(item: Mapping[str, str]) -> bool:
     """Return whether a plan has left a target out as intended; ``item`` is a stored ``Skipped``."""
     return item["why"] in _INTENDED or bool(item.get("kept_by"))
 
 
 def _result_of_left_out(item: Mapping[str, str]) -> Result:
-    if _is_intended(item):
+    if is_intended(item):
         return Result.SKIPPED
     return Result.REFUSED if item["why"] == "refused" else Result.LEFT_OUT
 

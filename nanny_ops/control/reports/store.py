@@ -93,6 +93,15 @@ def _newest_run(tx: Tx, *conditions: ColumnElement[bool]) -> Run | None:
 
 def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Child]:
     """Return the orders of a parent, oldest first: all, or those of one run with those that agents held for it."""
+    return _orders(tx, operations.c.team_id == team_id, _belongs(tx, parent_id, run))
+
+
+def single_orders(tx: Tx, order_ids: Collection[str]) -> list[Child]:
+    """Return some orders in the same form."""
+    return [order for some in chunks(sorted(order_ids)) for order in _orders(tx, operations.c.id.in_(some))]
+
+
+def _orders(tx: Tx, *conditions: ColumnElement[bool]) -> list[Child]:
     query = select(
         *operations.c["id", "kind", "target", "status", "outcome", "reason"],
         _MODE,
@@ -106,7 +115,7 @@ def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Chil
         operations.c.request["run_updaters"].as_boolean(),
         *operations.c["started_at", "finished_at", "verdict"],
     )
-    query = query.select_from(_WITH_AGENTS).where(operations.c.team_id == team_id, _belongs(tx, parent_id, run))
+    query = query.select_from(_WITH_AGENTS).where(*conditions)
     query = query.where(operations.c.request["clone_only"].as_boolean().is_(None))  # a try changes no target
     query = query.where(operations.c.request["client"].as_string().is_(None))  # its result is part of its server's
     return list(map(Child._make, tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))))

@@ -40,6 +40,8 @@ class Subject:
     run: Run | None = None
     #: None also if the schedule of its run was deleted.
     schedule: Schedule | None = None
+    #: For a reader of a few targets of a large rollout: their keys.
+    only: frozenset[str] | None = None
 
     @property
     def parent_id(self) -> str:

@@ -3,13 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import datetime
+from typing import Annotated
 
 import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Note, age, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Note, age, is_piped, show, show_one
 from nanny_ops.protocol.overview import FleetOverview, NextRun
+from nanny_ops.protocol.text.plural import first_of
 
 app = Noun()
 COLUMNS: dict[str, Column] = {"level": "level", "what": "title", "detail": Note("detail"), "page": Extra("url")}
@@ -20,12 +22,20 @@ UPDATES = {
     "pending": "with other updates",
     "up_to_date": "up to date",
 }
+#: Guests and updates that a line names.
+NAMED = 4
+Seen = Annotated[
+    list[str] | None,
+    typer.Option(metavar="GUEST", help="Hide the item of a guest or host until its next failure; holds stay."),
+]
 
 
 @app.command()
-def status(as_json: AsJson = False) -> None:
+def status(seen: Seen = None, as_json: AsJson = False) -> None:
     """Show what needs attention, and when the next scheduled run is."""
     with connect() as client:
+        for name in seen or ():
+            typer.echo(f"Marked as seen: {client.mark_seen(name).title}", err=True)
         found = client.overview()
     if as_json:
         show_one(asdict(found), as_json=True)
@@ -36,6 +46,10 @@ def status(as_json: AsJson = False) -> None:
     if found.attention:
         rows = [asdict(item) | {"level": LEVELS.get(item.tone, item.tone)} for item in found.attention]
         show(rows, COLUMNS, as_json=False, title="Needs attention")
+        if not is_piped() and any(item.target_id for item in found.attention):
+            typer.echo("'nanny-ops status --seen GUEST' hides the item of a guest.")
+    elif found.to_repair:
+        typer.echo("Nothing new needs attention.")
     else:
         typer.echo("Nothing needs attention.")
     typer.echo()
@@ -51,6 +65,10 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "orders in 24 h": _parts(found.orders, {}),
         "next run": _next_runs(found),
         "paused": ", ".join(found.paused),
+        "to repair": first_of(found.to_repair, NAMED),
+        "handled": "; ".join(item.title for item in found.handled),
+        "held back": first_of([f"{name} ({first_of(on, NAMED)})" for name, on in found.held.items()], NAMED),
+        "last 12 weeks": found.history,
     }
 
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -15,10 +15,9 @@ from nanny_ops.control.findings.finding_service import by_kind
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
 from nanny_ops.control.fleet.task import BACKUPS
+from nanny_ops.control.guest_state.present import State
 from nanny_ops.protocol.agents.agent import Agent
-from nanny_ops.protocol.agents.enrollment import LIMITED
 from nanny_ops.protocol.finding import headline
-from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -27,6 +26,8 @@ from nanny_ops.protocol.text.plural import counted, first_of
 FIRST_FEW = 4
 AGENTS, GUESTS, NODES = "/console/agents", "/console/guests", "/console/nodes"
 ORDERS, SCHEDULES = "/console/orders", "/console/schedules"
+ALL_ITEMS = "/console?items=all"
+TONES = ("bad", "warn", "unknown")
 TARGETS = ("host or guest", "hosts and guests")
 
 
@@ -39,6 +40,12 @@ class Item:
     title: str
     detail: str | None = ""
     at: datetime | str | None = None
+    #: Set for the item of a guest or host.
+    state: State | None = None
+    #: The number of items for which it stands.
+    count: int = 1
+    #: Whether ``detail`` quotes nobody, so that its commands may become buttons.
+    is_own_text: bool = False
 
 
 class GuestCounts:
@@ -63,37 +70,48 @@ class GuestCounts:
         return GuestCounts([entry for entry in self._guests if entry.guest.id not in ids]) if ids else self
 
 
-def list_items(fleet: Overview, guests: GuestCounts) -> list[Item]:
-    """Return the list, the most urgent first."""
+def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> list[Item]:
+    """Return the list, the most urgent first, with the items of at ``most`` so many guests and hosts."""
     unchecked_hosts = sum(host.state == "unknown" and not host.kept.lacks_repository for host in fleet.hosts.values())
     looked_after = guests.without(fleet.unpatched)
-    return [
+    items = [
         *_outages(fleet),
-        *_agents_out_of_service(fleet),
-        *_repairs(fleet),
+        *_of_machines(fleet, [state for state in fleet.states if state.tone != "ok"], most, "attention"),
+        *_installation(fleet),
         *_failed_work(fleet),
         *_urgent_cves(fleet.cves),
         *_security_updates(fleet, guests),
         *_missing_repositories(fleet, looked_after),
         *_doubtful_work(fleet),
         *_node_warnings(fleet),
-        *_failing_heartbeats(fleet),
         *_findings(fleet),
         *_reboots(fleet, looked_after),
         *_unknown_states(fleet, guests),
         *_unknown_updates(looked_after, unchecked_hosts),
         *_unknown_cves(fleet.cves),
     ]
+    return sorted(items, key=lambda item: TONES.index(item.tone))
 
 
-def silent_agents(fleet: Overview) -> list[Agent]:
-    """Return the agents that do not report."""
-    return [agent for agent in fleet.agents if agent.health_status != "healthy"]
+def handled(fleet: Overview, most: int = MAX_SHOWN) -> list[Item]:
+    """Return the items of the guests whose failure has left nothing to do."""
+    return list(_of_machines(fleet, [state for state in fleet.states if state.tone == "ok"], most, "handled"))
+
+
+def item_of(fleet: Overview, state: State) -> Item:
+    """Return the item of a guest or host; a halt that waits for the admin makes it a problem."""
+    if state.machine.id in fleet.halts:
+        rollout, goes_on = fleet.halts[state.machine.id]
+        outlook = "its next run goes on" if goes_on else "resume or abort it"
+        line = f"This has halted the rollout {short(rollout.name or rollout.id[:16])}; {outlook}."
+        state = replace(state, tone=state.tone if goes_on else "bad", lines=[*state.lines, line])
+    detail = " ".join([*state.lines, state.advice]).strip()
+    return Item(state.tone, state.path, short(state.title, 160), detail, state.at, state)
 
 
 def open_fixes(fleet: Overview, entry: Entry) -> int:
-    """Return the number of a guest's security updates that the admin has not held back, or that are overdue."""
-    return entry.upkeep.waits.security - len(fleet.holds.of(entry.guest.id).security)
+    """Return the number of a guest's security updates that are neither held back nor told by its own item."""
+    return entry.upkeep.waits.security - fleet.held.fixes.get(entry.guest.id, 0)
 
 
 def _outages(fleet: Overview) -> Iterator[Item]:
@@ -108,35 +126,22 @@ def _outages(fleet: Overview) -> Iterator[Item]:
     yield from _more(offline, "bad", NODES, "offline nodes")
 
 
-def _agents_out_of_service(fleet: Overview) -> Iterator[Item]:
-    silent = silent_agents(fleet)
-    for agent in silent[:FIRST_FEW]:
-        tone, state = ("bad", "is not responding") if agent.last_seen else ("unknown", "has never reported")
-        title = f"The agent on {short(agent.hostname)} {state}"
-        yield Item(tone, _url_of(agent), title, "Run nanny-agent status there.", agent.last_seen)
-    yield from _more(silent, "bad", AGENTS, "agents that are not responding")
-
-    duplicates = [agent for agent in fleet.agents if agent.duplicate_identity]
-    for agent in duplicates[:FIRST_FEW]:
-        title = f"The agent on {short(agent.hostname)} is a duplicate and gets no orders"
-        yield Item("bad", _url_of(agent), title, agent.duplicate_reason)
-    yield from _more(duplicates, "bad", AGENTS, "duplicate agents")
-
-    paused = [(agent, agent.resting.reason) for agent in fleet.agents if agent.resting]
-    for agent, reason in paused[:FIRST_FEW]:
-        yield Item("bad", _url_of(agent), f"Orders on {short(agent.hostname)} are paused after failures", reason)
-    yield from _more(paused, "bad", AGENTS, "paused nodes")
+def _of_machines(fleet: Overview, states: Sequence[State], most: int, card: str) -> Iterator[Item]:
+    yield from (item_of(fleet, state) for state in states[:most])
+    if others := states[most:]:
+        title = f"More {'guests' if all(one.machine.vmid for one in others) else TARGETS[1]}: {len(others):,}"
+        names = first_of([short(state.machine.name) for state in others], MAX_NAMED)
+        yield Item(others[0].tone, f"{ALL_ITEMS}#{card}", title, f"{names}.", count=len(others))
 
 
-def _repairs(fleet: Overview) -> Iterator[Item]:
-    """Yield each target that needs repair, unless its harmful patch is still in the list."""
-    listed = {row.order.id for row in (*fleet.failures, *fleet.doubtful[:MAX_SHOWN])}
-    repairs = [repair for repair in fleet.repairs if repair.order_id not in listed]
-    for repair in repairs[:FIRST_FEW]:
-        url = f"{AGENTS if repair.is_host else GUESTS}/{repair.target_id}"
-        yield Item("bad", url, f"{short(repair.name)} needs repair", repair.text, repair.since)
-    if others := [short(repair.name) for repair in repairs[FIRST_FEW:]]:
-        yield Item("bad", GUESTS, f"More that need repair: {len(others)}", f"{plan_words.join(others)}.")
+def _installation(fleet: Overview) -> Iterator[Item]:
+    for code in dict.fromkeys(problem.code for problem in fleet.installation):
+        alike = [problem for problem in fleet.installation if problem.code == code]
+        for one in alike[:FIRST_FEW]:
+            yield Item(one.tone, one.path, short(one.title, 160), one.detail, one.since, is_own_text=one.is_own_text)
+        if others := alike[FIRST_FEW:]:
+            titles = first_of([short(one.title, 160) for one in others], FIRST_FEW)
+            yield Item(others[0].tone, others[0].path, f"More of this kind: {len(others)}", titles, count=len(others))
 
 
 def _failed_work(fleet: Overview) -> Iterator[Item]:
@@ -154,20 +159,9 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
     for row in fleet.failures:
         order = row.order
         title = f"{terms.order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
-        broken = order.verdict.breakage.lines() if order.verdict and order.verdict.breakage else []
-        detail = " ".join([*(broken or [order.reason]), *_halt(fleet, order.id)])
-        yield Item("bad", f"{ORDERS}/{order.id}", title, detail, order.finished_at)
+        yield Item("bad", f"{ORDERS}/{order.id}", title, order.reason, order.finished_at)
     if fleet.failure_count > len(fleet.failures):
         yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
-
-
-def _halt(fleet: Overview, order_id: str) -> list[str]:
-    """Return a sentence on the rollout that an order has halted, if it has."""
-    if order_id not in fleet.halts:
-        return []
-    rollout, goes_on = fleet.halts[order_id]
-    outlook = "its next run goes on" if goes_on else "resume or abort it"
-    return [f"This has halted the rollout {short(rollout.name or rollout.id[:16])}; {outlook}."]
 
 
 def _urgent_cves(cves: CveAttention) -> Iterator[Item]:
@@ -193,14 +187,15 @@ def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
     if cves.unknown:
         title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
         detail = "There is no current check or feed for them; 'nanny-ops cve targets' names them."
-        yield Item("unknown", "/console/cve-targets", title, detail)
+        yield Item("unknown", "/console/cve-targets", title, detail, is_own_text=True)
 
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     """Yield the security updates, apart from those that the admin has held back and that are not overdue."""
     fixes = {entry.guest.id: open_fixes(fleet, entry) for entry in guests.exposed}
+    fixes |= {state.machine.id: 0 for state in fleet.broken}  # the repair comes first
     hosts = sum(
-        guest_search.updates_of(host) == "security" and host.waits.security > len(fleet.holds.of(key).security)
+        guest_search.updates_of(host) == "security" and host.waits.security > fleet.held.fixes.get(key, 0)
         for key, host in fleet.hosts.items()
     )
     if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
@@ -227,14 +222,6 @@ def _missing_repositories(fleet: Overview, guests: GuestCounts) -> Iterator[Item
 
 
 def _doubtful_work(fleet: Overview) -> Iterator[Item]:
-    for row in fleet.doubtful[:MAX_SHOWN]:
-        if verdict := row.order.verdict:
-            title, path = f"Patch of {short(row.name)}: {', '.join(verdict.marks())}", f"{ORDERS}/{row.order.id}"
-            detail = " ".join([*verdict.lines(), *_halt(fleet, row.order.id)])
-            yield Item(verdict.tone, path, title, detail, row.order.finished_at)
-    if len(fleet.doubtful) > MAX_SHOWN:
-        yield Item("warn", ORDERS, "More patches need a look")
-
     yield from (_rollout_item("warn", rollout) for rollout in fleet.rollouts if rollout.state != "halted")
 
     last_runs = [(schedule, schedule.last_run) for schedule in fleet.schedules if schedule.last_run]
@@ -247,25 +234,11 @@ def _doubtful_work(fleet: Overview) -> Iterator[Item]:
     warned = [(schedule, schedule.warnings) for schedule in fleet.schedules if schedule.warnings]
     for schedule, warnings in warned[:FIRST_FEW]:
         title = f"Schedule {short(schedule.name)} may not work as ordered: {plural(len(warnings), 'warning')}"
-        yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, " ".join(warnings))
+        yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, " ".join(warnings[:2]))
     yield from _more(warned, "warn", SCHEDULES, "schedules with warnings")
 
 
 def _node_warnings(fleet: Overview) -> Iterator[Item]:
-    limited = [agent for agent in fleet.agents if agent.condition == LIMITED]
-    for agent in limited[:FIRST_FEW]:
-        first = agent.problems[0]
-        lacking = "its event stream" if first.stream else "access to Proxmox VE"
-        title = f"The agent on {short(agent.hostname)} lacks {lacking}"
-        yield Item("warn", _url_of(agent), title, f"{first.text} {first.advice}")
-    yield from _more(limited, "warn", AGENTS, "agents that lack access")
-
-    doubtful = [agent for agent in fleet.agents if agent.agent_id in fleet.policy_warnings]
-    for agent in doubtful[:FIRST_FEW]:
-        title = f"Check the policy of {short(agent.hostname)}"
-        yield Item("warn", _url_of(agent), title, fleet.policy_warnings[agent.agent_id])
-    yield from _more(doubtful, "warn", AGENTS, "doubtful policies")
-
     # These two are shown at once, and give way to their findings, which can be muted.
     found = {(item.kind, item.name.partition(" on ")[0]) for item in fleet.findings}
     full = [storage for storage in fleet.full_storages if ("storage_filling", storage["name"]) not in found]
@@ -292,11 +265,6 @@ def _failed_tasks(newest_first: Sequence[dict[str, Any]]) -> Iterator[Item]:
         nodes = first_of(sorted({short(task["node"]) for task in tasks}), FIRST_FEW)
         title = f"Task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
         yield Item("warn", node_url(last["node"], last["cluster_name"]), title, last["status"], last["started_at"])
-
-
-def _failing_heartbeats(fleet: Overview) -> Iterator[Item]:
-    for failing in fleet.failing_heartbeats:
-        yield Item("warn", f"/console/notifications/{failing.id}", f"Heartbeat {failing.name} fails", failing.reason)
 
 
 def _findings(fleet: Overview) -> Iterator[Item]:
@@ -341,7 +309,7 @@ def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
 
 def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator[Item]:
     if len(things) > FIRST_FEW:
-        yield Item(tone, url, f"More {label}: {len(things) - FIRST_FEW}")
+        yield Item(tone, url, f"More {label}: {len(things) - FIRST_FEW}", count=len(things) - FIRST_FEW)
 
 
 def _rollout_item(tone: str, rollout: Rollout) -> Item:

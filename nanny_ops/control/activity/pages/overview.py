@@ -1,29 +1,75 @@
-"""The first page: what needs attention."""
+"""The first page: how things are now, and the last twelve weeks."""
 
-from fastapi import Response
+from typing import Annotated
+
+from fastapi import Form, Query, Response
 
 from nanny_ops.control.activity import overview
-from nanny_ops.control.activity.pages import attention, first_steps
+from nanny_ops.control.activity.overview import Overview
+from nanny_ops.control.activity.pages import attention, figures, first_steps
 from nanny_ops.control.console import directory, shared_read
-from nanny_ops.control.console.page import AsVisit, make_router
+from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.fleet.pages.guest import all_guests
+from nanny_ops.control.guest_state import nights, seen
+from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.http.page import Listed
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.text.plural import first_of
 
 router = make_router()
+#: Machines on a page of the twelve weeks.
+ROWS = 10
+
+
+async def _load(visit: Visit) -> Overview:
+    settings = visit.control.settings
+    return await shared_read.read(visit, "overview", lambda tx: overview.load(tx, visit.person, settings, visit.now))
+
+
+def _markable(visit: Visit, fleet: Overview) -> list[State]:
+    return [state for state in fleet.states if state.machine.team_id in visit.person.teams_as("operator")]
 
 
 @router.get("")
 @directory.page("Overview", "fleet#in-the-console", also="status home")
-async def show_overview(visit: AsVisit) -> Response:
-    """Show problems, security updates and recent orders."""
-    guests, settings = await all_guests(visit), visit.control.settings
-    found = await shared_read.read(visit, "overview", lambda tx: overview.load(tx, visit.person, settings, visit.now))
+async def show_overview(visit: AsVisit, offset: Annotated[int, Query(ge=0)] = 0, items: str = "") -> Response:
+    """Show the figures, a page of the twelve weeks, and what needs attention; with ``items``, that of all guests."""
+    guests, found = await all_guests(visit), await _load(visit)
     counts = attention.GuestCounts(guests)
+    most = len(found.states) if items else overview.MAX_SHOWN
+    problems = attention.list_items(found, counts, most)
+    machines = nights.in_order(
+        found.history, list(dict.fromkeys(one.machine.id for one in found.broken + found.states))
+    )
+    offset = offset if offset < len(machines) else 0
+    shown = machines[offset : offset + ROWS]
     return visit.render(
         "overview.html",
         fleet=found,
         steps=await first_steps.list_steps(visit, found, guests),
+        figures=figures.of(found, counts, problems),
+        nights=await visit.control.database.read(lambda tx: nights.table(tx, found.history, shown)),
+        listed=Listed[object](items=[], total=len(machines), limit=ROWS, offset=offset),
+        conditions=figures.conditions(found, guests, shown),
         guests=counts,
         looked_after=counts.without(found.unpatched),
         on_hold={entry.guest.id for entry in counts.exposed if attention.open_fixes(found, entry) <= 0},
-        problems=attention.list_items(found, counts),
+        problems=problems,
+        handled=attention.handled(found, most),
+        markable=_markable(visit, found),
+        version_of=seen.version,
     )
+
+
+@router.post("/seen")
+@directory.action("Mark an item as seen", "/console", also="acknowledge dismiss")
+async def mark_seen(
+    visit: AsVisit, version: Annotated[str, Form()] = "", machine: Annotated[str, Form()] = ""
+) -> Response:
+    """Take the item of a machine off the overview, or else those of all machines."""
+    fleet = await _load(visit)
+    states = [one for one in fleet.states if one.machine.id == machine] if machine else _markable(visit, fleet)
+    if not states or seen.version(states) != version:
+        raise Conflict("The overview has changed since you opened it, so nothing was marked. Read it again.")
+    await visit.control.database.write(lambda tx: seen.mark(tx, visit.person, states, visit.now))
+    return visit.back(f"Marked as seen: {first_of([state.machine.name for state in states], attention.FIRST_FEW)}.")

@@ -4,6 +4,7 @@ from nanny_ops.control.activity import overview
 from nanny_ops.control.activity.pages import attention
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.guest_state import nights, seen
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.state import Control
@@ -26,11 +27,13 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             for schedule in fleet.schedules
             if schedule.next
         ]
+        machines = fleet.history.machines.by_id
         return FleetOverview(
-            attention=[
-                Attention(tone=item.tone, title=item.title, detail=item.detail or "", url=control.public_url + item.url)
-                for item in attention.list_items(fleet, guests)
-            ],
+            attention=[_record(item, control) for item in attention.list_items(fleet, guests)],
+            handled=[_record(item, control) for item in attention.handled(fleet)],
+            to_repair=[state.machine.name for state in fleet.broken],
+            held={update: sorted(machines[key].name for key in keys) for update, keys in fleet.held.updates.items()},
+            history=nights.in_words(fleet.history),
             agents=len(fleet.agents),
             healthy_agents=sum(agent.condition == "healthy" for agent in fleet.agents),
             guests=dict(guests.statuses),
@@ -42,3 +45,30 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
         )
 
     return await control.database.read(load)
+
+
+@router.put(
+    "/overview/seen/{name}",
+    responses={
+        403: {"description": "The role does not allow it"},
+        404: {"description": "No guest or host of that name has an item"},
+        409: {"description": "Several have that name"},
+    },
+)
+async def mark_item_seen(name: str, person: AsPerson, control: Control) -> Attention:
+    """Hide the item of a guest or host, by name, VMID or id, until its next failure. Needs the role operator."""
+    now = control.clock()
+    fleet = await control.database.read(lambda tx: overview.load(tx, person, control.settings, now))
+    state = seen.named([*fleet.states, *fleet.seen], name)
+    await control.database.write(lambda tx: seen.mark(tx, person, [state], now))
+    return _record(attention.item_of(fleet, state), control)
+
+
+def _record(item: attention.Item, control: Control) -> Attention:
+    return Attention(
+        tone=item.tone,
+        title=item.title,
+        detail=item.detail or "",
+        url=control.public_url + item.url,
+        target_id=item.state.machine.id if item.state else "",
+    )

@@ -19,6 +19,7 @@ from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
+from nanny_ops.control.guest_state import attempt, repairs
 from nanny_ops.control.http.page import Paging
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -49,19 +50,23 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
     entries = await all_guests(visit, rated=query.needs_updates)
     found = guest_search.find(entries, query)
     shown = found[paging.offset : paging.offset + paging.limit]
-    shown, usage, care = await visit.control.database.read(
+    shown, usage, care, patches = await visit.control.database.read(
         lambda tx: (
             shown if query.needs_updates else guest_search.rate(tx, shown, visit.now),
             guest_search.usage_of(tx, shown),
             guest_search.care_of(tx, shown),
+            attempt.last_of(tx, visit.person.teams, [entry.guest.id for entry in shown]),
         )
     )
+    needed = await visit.control.database.read(lambda tx: repairs.needed(tx, visit.person.teams))
     listed, choices = paging.of(shown, len(found)), guest_search.choices(entries, query)
     homes = Counter(entry.home for entry in found) if query.group else {}
     return visit.render(
         "guest_list.html",
         usage=usage,
         care=care,
+        patches=patches,
+        broken={repair.target_id for repair in needed},
         homes=homes,
         listed=listed,
         query=query,

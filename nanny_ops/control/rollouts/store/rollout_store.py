@@ -233,9 +233,21 @@ def get_plan(tx: Tx, rollout_id: str) -> tuple[list[tuple[Target, dict[str, Any]
     """Return what :func:`put_plan` wrote, with the current state of the targets."""
     query = TARGETS.add_columns(rollout_targets.c.plan).where(_IN_ROLLOUT).order_by(rollout_targets.c.position)
     planned = [(to_target(row[:-1]), row.plan) for row in tx.connection.execute(query, {"rollout": rollout_id})]
-    return planned, tx.connection.execute(
-        select(rollouts.c.skipped).where(_IS_ROLLOUT), {"rollout": rollout_id}
-    ).scalar_one()
+    return planned, left_out(tx, rollout_id)
+
+
+def left_out(tx: Tx, rollout_id: str) -> list[dict[str, Any]]:
+    """Return the targets that a plan has left out."""
+    query = select(rollouts.c.skipped).where(_IS_ROLLOUT)
+    return list(tx.connection.execute(query, {"rollout": rollout_id}).scalar_one())
+
+
+def targets_among(tx: Tx, rollout_id: str, keys: Collection[str] | None) -> list[Target]:
+    """Return those targets of a rollout that have one of some keys, such as ``lxc:101``; with None, all."""
+    query = TARGETS.where(_IN_ROLLOUT).order_by(rollout_targets.c.position)
+    if keys is not None:
+        query = query.where(rollout_targets.c.target.in_(keys))
+    return list(map(to_target, tx.connection.execute(query, {"rollout": rollout_id})))
 
 
 def names_in_plan(tx: Tx, rollout_id: str) -> tuple[list[Target], list[dict[str, Any]]]:

@@ -304,7 +304,7 @@ def test_status_and_console_show_the_same_attention_items(fleet: TestClient, sim
     run("patch wiki --yes")
     shown, page = run("status").stdout, html.unescape(fleet.get("/console").text)
     titles = [item["title"] for item in json.loads(run("status --json").stdout)["attention"]]
-    assert "Patch of wiki: rolled back" in titles
+    assert "wiki: rolled back" in titles
     assert [title for title in titles if title not in page or title not in shown] == []
     assert " of 3 healthy" in shown
     assert "'nanny-ops schedule add'" in shown
@@ -317,7 +317,7 @@ def test_status_names_a_failure_once_and_until_it_is_repaired(sim: SimulatedFlee
 
     sim.machines["wiki"].outcome = "rolled_back"
     run("patch wiki --yes")
-    assert about_wiki() == ["Patch of wiki: rolled back"]
+    assert about_wiki() == ["wiki: rolled back"]
     sim.machines["wiki"].outcome = "ok"
     run("patch wiki --yes")
     assert about_wiki() == []

@@ -13,10 +13,8 @@ from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.patching import order, patch_now
 from nanny_ops.cli.operator.schedules import schedule
 from nanny_ops.client import Client
-from nanny_ops.control.activity import overview
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.protocol.patch_report import ServiceChange
-from nanny_ops.protocol.text.clock import SECOND
 from tests.fakes.simulated_fleet import SimulatedFleet
 from tests.support.operator_client import submit
 
@@ -31,7 +29,7 @@ def said(line: str, code: int | None = 0) -> str:
 
 @pytest.fixture
 def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> SimulatedFleet:
-    """A patch has broken shop, so long ago that the overview no longer lists that order."""
+    """A patch has broken shop."""
     control = fleet.app.state.control
     made = SimulatedFleet(control.database, now)
     made.by_vmid.update(dict.fromkeys(range(100, 110)))  # the numbers of the first cluster are taken
@@ -44,7 +42,6 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
             yield "", {}
 
     monkeypatch.setattr(Client, "watch", watch)
-    monkeypatch.setattr(overview, "FAILURES_FOR", SECOND)
     for module in (status, patch_now, schedule):
         monkeypatch.setattr(module, "connect", order.connect)
     shop = made.machines["shop"]

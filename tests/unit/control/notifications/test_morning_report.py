@@ -20,6 +20,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.guest_state import seen
 from nanny_ops.control.notifications import outbox
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.patching import announcement, hold_admin, update_supply
@@ -30,6 +31,7 @@ from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import SavedEvidence, Watch
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM, Job
+from tests.support.overview import overview_of
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.schedules.site import DAY, HOUR
 
@@ -126,8 +128,8 @@ def attention_items(fleet: Fleet) -> list[attention.Item]:
 
 
 def status(fleet: Fleet) -> list[str]:
-    """Return what they list as problems."""
-    return [f"{item.title}. {item.detail}" for item in attention_items(fleet) if item.tone == "bad"]
+    """Return what they list as problems, and the items of guests."""
+    return [f"{item.title}. {item.detail}" for item in attention_items(fleet) if item.tone == "bad" or item.state]
 
 
 def compare(name: str, text: str) -> None:
@@ -210,7 +212,7 @@ def test_a_rollback_that_halts_the_run_is_not_told_again_for_the_rollout(site: S
     assert (
         sum("halted" in line for line in status(fleet)) == sum("No module named" in line for line in status(fleet)) == 1
     )
-    fleet.run(4 * DAY)  # the failure is no longer listed, but the rollout still waits
+    fleet.call(seen.mark, overview_of(fleet).states)  # the failure is no longer listed, but the rollout still waits
     assert any(line.startswith("Rollout weekly") for line in status(fleet))
 
 

@@ -103,6 +103,7 @@ def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
     report = fleet.last_report()
     found, item = only_item(report, "shop")
     assert found == heading
+    assert [line.partition(":")[0].split()[0] for line in status(fleet)] == (["shop"] if heading == ATTENTION else [])
     assert told in mail["body"]
     assert told in mail["short"]
     if heading == ATTENTION:

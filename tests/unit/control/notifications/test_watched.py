@@ -4,17 +4,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.activity import failures as standing_failures
-from nanny_ops.control.activity import store as activity_store
-from nanny_ops.control.activity.order_history import KINDS
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import newest
-from nanny_ops.protocol.text.clock import EPOCH
-from tests.fakes.simulated_fleet import PERSON, TEAM
+from tests.fakes.simulated_fleet import PERSON
+from tests.support.overview import overview_of
 from tests.unit.control.notifications.conftest import Site
 from tests.unit.control.rollouts.site import BROKEN, HEALTHY, watch_all
 from tests.unit.control.schedules.site import ScheduledFleet
@@ -46,11 +43,10 @@ def play(mail: Site, night: ScheduledFleet, request: dict[str, Any]) -> list[dic
     return messages
 
 
-def problems(night: ScheduledFleet) -> list[tuple[str, str | None]]:
-    wanted = activity_store.Filter(teams=[TEAM], kinds=KINDS)
-    orders, total = night.database.read_now(lambda tx: standing_failures.standing(tx, wanted, EPOCH, 5))
-    assert total == len(orders)
-    return [(order.kind, order.outcome) for order in orders]
+def problems(night: ScheduledFleet) -> list[str]:
+    found = overview_of(night)
+    assert found.failures == []
+    return [state.title for state in found.states]
 
 
 def test_a_good_patch_sends_nothing(mail: Site, night: ScheduledFleet) -> None:
@@ -71,7 +67,7 @@ def test_a_rollback_is_one_message_and_one_problem(mail: Site, night: ScheduledF
     (message,) = play(mail, night, by_hand())
     assert message["title"].endswith("patch rolled back")
     assert "rollout" not in f"{message['title']} {message['body']} {message['url']}".lower()
-    assert problems(night) == [("patch", "rolled_back")]
+    assert problems(night) == ["web1: rolled back"]
     web1.outcome, web1.reboot_required = "ok", False
     play(mail, night, by_hand())
     assert problems(night) == []

@@ -73,7 +73,7 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     ended = fleet.get(f"/api/patch-batches/{batch['id']}").json()
     assert (ended["lost"], ended["targets"][0]["lost"]) == (1, LOST)
 
-    said = f"Patch of web1: lost a service</a><small>It has lost a service since its patch. {GONE['text']}."
+    said = f"web1: lost a service</a><small>It has lost a service since its patch. {GONE['text']}."
     assert said in console.get("/console").text
     assert "1 degraded" in console.get("/console/batches").text
     for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):

@@ -5,16 +5,14 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.control.activity import order_history
-from nanny_ops.control.activity.store import standing_failures
 from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import Machine, SimulatedFleet
-from tests.unit.control.batch_site import PERSON, TEAM
+from tests.support.overview import overview_of
+from tests.unit.control.batch_site import TEAM
 from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
 
 TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "halt_on": "verdict"}
@@ -81,17 +79,15 @@ def test_a_lasting_fault_is_missed_with_its_outcome(sim: SimulatedFleet, db: Mac
 
 
 def standing(sim: SimulatedFleet) -> list[str]:
-    """Return the kinds of the orders that the overview shows as failed or doubtful."""
-    since = sim.now - timedelta(days=1)
-    failed, _ = sim.database.read_now(lambda tx: standing_failures(tx, order_history.visible(PERSON), since, 10))
-    doubtful = sim.database.read_now(lambda tx: caveat_store.doubtful(tx, [TEAM], since, 10))
-    return sorted(order.kind for order in (*failed, *doubtful))
+    """Return the machines and the other failures that the overview lists."""
+    found = overview_of(sim)
+    return [*(state.machine.name for state in found.states), *(row.name for row in found.failures)]
 
 
 def test_the_overview_has_only_the_last_attempt(sim: SimulatedFleet, db: Machine) -> None:
     db.prevented = {"apply": [NO_NETWORK] * 20}
     play(sim)
-    assert standing(sim) == ["patch"]
+    assert standing(sim) == [db.name]
 
 
 def test_a_retry_by_hand_has_all_attempts_again(sim: SimulatedFleet, db: Machine) -> None:

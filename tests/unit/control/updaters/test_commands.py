@@ -77,7 +77,7 @@ def test_a_hold_by_the_listed_name_keeps_an_application_without_an_alarm(
     key = roll_out(site, UPDATERS)
     assert site.started == []
     assert site.sim.targets(key)["shop"].verdict.level == "success"
-    assert "Patch of shop" not in fleet.get("/api/overview").text
+    assert "shop: " not in fleet.get("/api/overview").text
     run("nanny-ops hold remove notes")
     run("nanny-ops patch shop --updaters --yes --exclude notes")
     assert site.started == []
@@ -150,10 +150,10 @@ def test_a_failed_updater_heads_the_result_and_stays_in_the_status(site: Site, f
     done = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
     assert done.exit_code == patch_wait.PARTIAL
     assert "the update of notes failed" in done.stdout.splitlines()[0]
-    assert "Patch of shop" in fleet.get("/api/overview").text
+    assert "shop: " in fleet.get("/api/overview").text
     site.trouble = ""
     run("nanny-ops patch shop --updaters --yes")
-    assert "Patch of shop" not in fleet.get("/api/overview").text
+    assert "shop: " not in fleet.get("/api/overview").text
 
 
 def test_a_patch_by_hand_leaves_a_release_that_a_schedule_holds(site: Site) -> None:

@@ -21,7 +21,7 @@ from tests.unit.control.batch_site import TEAM
 def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
     page = console.get("/console").text
     assert "Updates unknown for 6 guests" in page
-    assert "</strong> up to date" not in page
+    assert "<strong>0 <span>of " in page
     assert "Nothing needs attention" not in page
 
 
@@ -45,13 +45,15 @@ def test_only_the_first_few_of_a_kind_are_listed(console: TestClient, fleet: Tes
     report = {"at": stamp(now + timedelta(seconds=1)), "node": "pve1", "storages": storages}
     assert fleet.post("/api/proxmox/inventory", json=report).is_success
     page = console.get("/console").text
-    assert page.count("is 95 % full") == 4
+    assert page.count("is 95 % full</a>") == 4
     assert page.rindex("is 95 % full") < page.index("More full storages: 2") < page.index("Updates unknown for")
 
 
 def test_a_failed_order_is_named_with_its_reason(console: TestClient, fleet: TestClient) -> None:
     Reporter(fleet).finish(place_patch(fleet, "apply"), success=False, outcome="disk_full", reason="/var has 3 MB left")
-    assert "Patch of web1: disk full</a><small>/var has 3 MB left" in console.get("/console").text
+    page = console.get("/console").text
+    assert "web1: failed</a>" in page
+    assert "/var has 3 MB left" in page
 
 
 def test_overview_of_an_empty_team_offers_the_join_command(console: TestClient, fleet: TestClient) -> None:
@@ -93,7 +95,7 @@ def test_overview_warns_of_an_unprotected_patch(console: TestClient, fleet: Test
     Reporter(fleet).finish(key, "curl", report={"protection": {"why_not": "No token."}})
     assert fleet.get(f"/api/patches/{key}").json()["reason"] == "Patched without a snapshot or backup: No token."
     assert fleet.get(f"/api/patch-batches/{batch['id']}").json()["targets"][0]["unprotected"] == "No token."
-    said = "Patch of web1: unprotected</a><small>It was patched without a snapshot or backup. No token."
+    said = "web1: patched unprotected</a>"
     assert said in console.get("/console").text
     assert "1 warning" in console.get("/console/batches").text
     for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
@@ -105,9 +107,10 @@ def test_a_halted_rollout_is_not_running(console: TestClient, fleet: TestClient)
     for action in ("pause", "resume", "halt"):
         assert fleet.post(f"/api/rollouts/{key}/{action}").is_success
     assert fleet.get(f"/api/rollouts/{key}").json()["status"] == "running"
-    last_day = console.get("/console").text.partition("Last 24 hours")[2]
-    assert last_day.count("halted") >= 2
-    assert "running" not in last_day
+    assert "is halted" in console.get("/console").text
+    orders = fleet.get("/api/overview").json()["orders"]
+    assert orders["halted"] == 1
+    assert "running" not in orders
     assert 'bad">halted' in console.get("/console/orders").text
 
 
@@ -124,8 +127,7 @@ def test_the_fixes_of_a_guest_that_its_schedule_leaves_out_are_counted_apart(
         "/api/schedules", json={"name": "w", "time": "sat 02:00", "exclude": {"vmids": [100]}}
     ).raise_for_status()
     page = console.get("/console").text
-    assert "<strong>1</strong> with fixes that you hold or leave out<" in page
-    assert "with security updates<" not in page
+    assert "not scheduled" in page
     assert "Security updates for" not in page
 
 

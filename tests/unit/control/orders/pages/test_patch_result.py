@@ -73,7 +73,7 @@ def test_a_rolled_back_patch_begins_with_the_cause_and_the_next_step(
     assert "/rollback" not in page
     assert "rollout-" not in page
     attention = {item["title"]: item["detail"] for item in fleet.get("/api/overview").json()["attention"]}
-    assert "Suspect: shop 2" in attention["Patch of shop: rolled back"]
+    assert "Suspect: shop 2" in attention["shop: rolled back"]
 
 
 def test_a_failed_patch_does_not_describe_a_guest_that_was_patched_again(

@@ -13,14 +13,18 @@ from nanny_ops.protocol.logic import target_key
 
 @dataclass(frozen=True, kw_only=True)
 class NeededRepair:
-    """A target under its present name; ``target_id`` is the id of the guest, or of a host's agent."""
+    """A repair; ``target_id`` is the id of the guest, or of a host's agent."""
 
     target_id: str
-    is_host: bool
-    name: str
     order_id: str
     since: datetime
-    text: str
+    problem: str
+    advice: str
+
+    @property
+    def text(self) -> str:
+        """Return the problem and the advice."""
+        return f"{self.problem} {self.advice}"
 
 
 def needed(tx: Tx, team_ids: Iterable[str]) -> list[NeededRepair]:
@@ -33,16 +37,14 @@ def needed(tx: Tx, team_ids: Iterable[str]) -> list[NeededRepair]:
             if damage is None or (present := _id_and_name(tx, scope, key)) is None:
                 continue
             target_id, name = present
-            advice = (
-                f"Repair it and run 'nanny-ops patch {key.vmid or name}'; add --accept-loss if it is fine as it is."
-            )
+            patch = f"nanny-ops patch {key.vmid or name}"
+            advice = f"Repair it and run '{patch}'. If it is fine as it is, run '{patch} --accept-loss'."
             repair = NeededRepair(
                 target_id=target_id,
-                is_host=key.is_host,
-                name=name,
                 order_id=damage.order_id,
                 since=since,
-                text=f"{damage.describe(since)} {advice}",
+                problem=damage.describe(since),
+                advice=advice,
             )
             found.append(repair)
     return found

@@ -1,0 +1,76 @@
+"""The large figures of the overview, and the word for how each machine is now."""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from nanny_ops.control.activity.overview import Overview
+from nanny_ops.control.activity.pages.attention import GUESTS, GuestCounts, Item
+from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.fleet.guest_search import Entry
+from nanny_ops.control.guest_state.store import Machine
+from nanny_ops.protocol.text.plural import counted, first_of
+
+_CONDITIONS = {
+    "security": ("security updates", "warn"),
+    "pending": ("updates pending", "plain"),
+    "up_to_date": ("up to date", "ok"),
+    "left_alone": ("left alone", "plain"),
+}
+
+
+class Figure(NamedTuple):
+    """A number, which may be a part of a ``total``."""
+
+    label: str
+    value: int
+    note: str
+    tone: str
+    url: str
+    total: int | None = None
+
+
+def of(fleet: Overview, guests: GuestCounts, problems: Sequence[Item]) -> list[Figure]:
+    """Return the figures; that of the repairs only while there are any, seen or not."""
+    note, tone = (problems[0].title, problems[0].tone) if problems else ("Nothing new", "ok")
+    found = [Figure("Needs attention", sum(item.count for item in problems), note, tone, "#attention")]
+    if fleet.broken:
+        names = first_of([state.machine.name for state in fleet.broken], 2)
+        found.append(Figure("To repair", len(fleet.broken), names, "bad", fleet.broken[0].machine.path))
+    held = first_of(list(fleet.held.updates), 2) if fleet.held.updates else "No update"
+    return [
+        *found,
+        _current(guests),
+        Figure("Held back", len(fleet.held.updates), held, "plain", "/console/holds"),
+    ]
+
+
+def _current(guests: GuestCounts) -> Figure:
+    updates = guests.updates
+    total = updates.total() - updates["left_alone"] - updates[""]
+    others = {"with security updates": updates["security"], "unknown": updates["unknown"]}
+    if not any(others.values()):
+        others = {"with updates": updates["pending"], "left alone": updates["left_alone"]}
+    note = ", ".join(f"{count:,} {words}" for words, count in others.items() if count) or counted(total, "guest")
+    return Figure("Guests up to date", updates["up_to_date"], note, "plain", f"{GUESTS}?sort=updates", total)
+
+
+def conditions(fleet: Overview, guests: Sequence[Entry], machines: Sequence[Machine]) -> dict[str, tuple[str, str]]:
+    """Return words and tone for each of some machines, by its id."""
+    entries, broken = {entry.guest.id: entry for entry in guests}, {state.machine.id for state in fleet.broken}
+
+    def condition(key: str) -> tuple[str, str]:
+        entry = entries.get(key)
+        upkeep = entry.upkeep if entry else fleet.hosts.get(key)
+        updates = guest_search.updates_of(upkeep) if upkeep else "unknown"
+        if key in broken:
+            return "needs repair", "bad"
+        if entry and entry.status == "stopped":
+            return "stopped", "plain"
+        if upkeep and updates in {"security", "pending"}:
+            if key in fleet.unpatched:
+                return "not scheduled", "plain"
+            if 0 < sum(key in some for some in fleet.held.updates.values()) >= upkeep.waits.count:
+                return "updates held back", "busy"
+        return _CONDITIONS.get(updates, ("unknown", "unknown"))
+
+    return {machine.id: condition(machine.id) for machine in machines}

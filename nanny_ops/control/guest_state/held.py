@@ -1,0 +1,52 @@
+"""The updates that are held back now, after a failure or by the admin's choice."""
+
+from collections import defaultdict
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guest_state.attempt import Machines
+from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure import held_suspects, held_versions
+from nanny_ops.control.patching.store import package_store, patch_store
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
+from nanny_ops.protocol.patch_report import restored
+
+
+@dataclass(frozen=True, kw_only=True)
+class HeldUpdates:
+    """Those of some teams."""
+
+    #: The ids of the machines that go without each update.
+    updates: dict[str, set[str]]
+    #: By the id of a machine, the number of its security fixes that are held, or of which its own item tells.
+    fixes: dict[str, int]
+
+
+def find(
+    tx: Tx, machines: Machines, holds: ChosenHolds, states: Mapping[str, State], unpatched: Collection[str]
+) -> HeldUpdates:
+    """Return them; the updates of the guests that are ``unpatched`` by choice are not listed."""
+    teams = {machine.team_id for machine in machines.by_id.values()}
+    updates = defaultdict[str, set[str]](set)
+    names = defaultdict[str, set[str]](set, {key: set(state.fixes) for key, state in states.items() if state.fixes})
+    for suspect in held_suspects.of_teams(tx, teams):
+        for machine in filter(None, map(machines.by_place.get, suspect.targets)):
+            updates[held_versions.describe([(suspect.package, suspect.version)])].add(machine.id)
+            names[machine.id].add(suspect.package)
+    fixes = defaultdict[str, set[str]](set)
+    for key, chosen in holds.by_id.items():
+        fixes[key].update(chosen.security)
+        if key in machines.by_id and key not in unpatched:
+            for name in (*chosen.security, *chosen.overdue, *chosen.others):
+                updates[name].add(key)
+    wanted = package_store.PackageFilter(pending=True, security=True)
+    for row in package_store.list_targets(tx, teams, wanted) if names else ():
+        key = row.agent_id if row.target == "host" else row.guest_id or ""
+        held = names.get(key, set())
+        if held and row.left_because == KEPT_BACK:
+            held = held | waiting_for(held, restored(patch_store.report_of(tx, row.operation_id) or {}).left)
+        if row.name in held:
+            fixes[key].add(row.name)
+    return HeldUpdates(updates=dict(updates), fixes={key: len(some) for key, some in fixes.items()})

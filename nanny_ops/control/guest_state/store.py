@@ -1,0 +1,215 @@
+"""Patches, rollouts and runs as far as they say how a night has ended, and the marks "seen"."""
+
+from collections.abc import Collection
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from sqlalchemy import ColumnElement, Select, func, select, update
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.core import agents, operations
+from nanny_ops.control.db.tables.patch import upkeep
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
+from nanny_ops.control.db.tables.schedule import schedule_runs
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
+from nanny_ops.control.schedules.store.schedule_run_store import Run
+from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.verdict import PASSED
+
+#: The key in the body of a patch status, which follows a guest to another VMID.
+SEEN = "seen"
+_SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
+_LEVEL = operations.c.verdict["level"].as_string()
+_TARGET_LEVEL = func.coalesce(rollout_targets.c.verdict["level"].as_string(), "pending")
+
+
+class Machine(NamedTuple):
+    """A guest that exists, or a host under the id of its agent."""
+
+    id: str
+    team_id: str
+    name: str
+    node: str
+    scope: str
+    target: str
+    vmid: int | None
+    known_since: datetime
+    is_stopped: bool = False
+
+    @property
+    def place(self) -> tuple[str, str]:
+        """Return the key of its patch status."""
+        return self.scope, self.target
+
+    @property
+    def path(self) -> str:
+        """Return its page in the console."""
+        return f"/console/{'guests' if self.vmid else 'agents'}/{self.id}"
+
+
+class Patch(NamedTuple):
+    """An order that was to install updates, and has ended."""
+
+    id: str
+    parent_id: str | None
+    agent_id: str
+    target: str
+    guest_id: str | None
+    created_at: datetime
+    level: str | None
+    outcome: str | None
+    scope: str
+
+
+class Rollout(NamedTuple):
+    """A rollout that installs updates."""
+
+    id: str
+    team_id: str
+    created_at: datetime
+    state: str
+    bake_until: datetime | None
+    skipped: list[dict[str, str]]
+
+
+class Planned(NamedTuple):
+    """A target of a rollout."""
+
+    rollout_id: str
+    scope: str
+    target: str
+    name: str
+    state: str
+    orders: dict[str, str]
+    verdict: dict[str, Any] | None
+
+
+def machines(tx: Tx, teams: Collection[str]) -> list[Machine]:
+    """Return guests and hosts, without templates, destroyed guests and revoked agents."""
+    query = select(*guests.c["id", "team_id", "name", "node", "scope", "kind", "vmid", "created_at", "status"])
+    query = query.where(guests.c.team_id.in_(teams), guests.c.gone_at.is_(None), guests.c.template.is_not(True))
+    found = [
+        Machine(key, team_id, name or str(vmid), node, scope, f"{kind}:{vmid}", vmid, since, status == "stopped")
+        for key, team_id, name, node, scope, kind, vmid, since, status in tx.connection.execute(query)
+    ]
+    hosts = select(*agents.c["id", "team_id", "hostname", "created_at"], _SCOPE)
+    hosts = hosts.where(agents.c.team_id.in_(teams), agents.c.status != "revoked")
+    return found + [
+        Machine(key, team_id, name, name, scope, host_key(key), None, since)
+        for key, team_id, name, since, scope in tx.connection.execute(hosts)
+    ]
+
+
+def _patches(*conditions: ColumnElement[bool]) -> Select[Any]:
+    columns = operations.c["id", "parent_id", "agent_id", "target", "guest_id", "created_at"]
+    query = select(*columns, _LEVEL.label("level"), operations.c.outcome, _SCOPE.label("scope"))
+    return query.join(agents, agents.c.id == operations.c.agent_id).where(
+        *conditions,
+        operations.c.kind == "patch",
+        operations.c.finished_at.is_not(None),
+        (operations.c.status != Status.CANCELLED) | operations.c.started_at.is_not(None),
+        operations.c.request["mode"].as_string() == "apply",
+        operations.c.request["clone_only"].as_boolean().is_(None),
+    )
+
+
+def _of(some: Collection[Machine]) -> ColumnElement[bool]:
+    """Return a condition that the orders of some machines meet, and those of their VMIDs in other clusters."""
+    chosen = operations.c.vmid.in_({one.vmid for one in some if one.vmid})
+    found = chosen | operations.c.guest_id.in_([one.id for one in some])
+    if hosts := [one.id for one in some if not one.vmid]:
+        found |= operations.c.agent_id.in_(hosts) & (operations.c.target == "host")
+    return found
+
+
+def _read(tx: Tx, query: Select[Any]) -> list[Patch]:
+    return list(map(Patch._make, tx.connection.execute(query)))
+
+
+def _last(query: Select[Any]) -> Select[Any]:
+    same = list(operations.c["agent_id", "target", "guest_id"])
+    age = func.row_number().over(partition_by=same, order_by=operations.c.created_at.desc())
+    ranked = query.with_only_columns(operations.c.id, age.label("age")).subquery()
+    return _patches(operations.c.id.in_(select(ranked.c.id).where(ranked.c.age == 1)))
+
+
+def patches_of(tx: Tx, some: Collection[Machine], since: datetime) -> list[Patch]:
+    """Return the patches of a few machines."""
+    return _read(tx, _patches(_of(some), operations.c.created_at >= since))
+
+
+def last_patches_of(tx: Tx, some: Collection[Machine]) -> list[Patch]:
+    """Return the last patch of a few machines on each node."""
+    return _read(tx, _last(_patches(_of(some))))
+
+
+def last_patches(tx: Tx, teams: Collection[str], since: datetime) -> list[Patch]:
+    """Return the last patch of each target on each node."""
+    return _read(tx, _last(_patches(operations.c.team_id.in_(teams), operations.c.created_at >= since)))
+
+
+def failed_patches(tx: Tx, teams: Collection[str], since: datetime, also: Collection[str]) -> list[Patch]:
+    """Return the patches that have not passed, and ``also`` those with some ids."""
+    found = _read(
+        tx, _patches(operations.c.team_id.in_(teams), operations.c.created_at >= since, _LEVEL.not_in(PASSED))
+    )
+    for some in chunks(sorted(set(also) - {patch.id for patch in found})):
+        found += _read(tx, _patches(operations.c.id.in_(some), operations.c.created_at >= since))
+    return found
+
+
+def rollouts_since(tx: Tx, teams: Collection[str], since: datetime) -> list[Rollout]:
+    """Return the rollouts that had not ended by an instant."""
+    query = select(*operations.c["id", "team_id", "created_at"], *rollouts.c["state", "bake_until", "skipped"])
+    query = query.join_from(rollouts, operations).where(
+        rollouts.c.team_id.in_(teams),
+        operations.c.finished_at.is_(None) | (operations.c.finished_at >= since),
+        operations.c.request["policy"]["mode"].as_string() == "apply",
+    )
+    return list(map(Rollout._make, tx.connection.execute(query)))
+
+
+def rollouts_among(tx: Tx, ids: Collection[str]) -> set[str]:
+    """Return those ids that are of rollouts."""
+    key = rollouts.c.operation_id
+    return {one for some in chunks(sorted(ids)) for one in tx.connection.scalars(select(key).where(key.in_(some)))}
+
+
+def irregular(tx: Tx, rollout_ids: Collection[str], *, warnings: bool) -> list[Planned]:
+    """Return the targets that have not passed at their first try, and on request those with ``warnings``."""
+    chosen = _TARGET_LEVEL.not_in(["success"] if warnings else PASSED)
+    chosen |= rollout_targets.c.orders["first_patch"].as_string().is_not(None)
+    query = select(*rollout_targets.c["operation_id", "scope", "target", "name", "state", "orders", "verdict"])
+    return [
+        Planned._make(row)
+        for some in chunks(sorted(rollout_ids))
+        for row in tx.connection.execute(query.where(rollout_targets.c.operation_id.in_(some), chosen))
+    ]
+
+
+def runs_since(tx: Tx, teams: Collection[str], since: datetime) -> list[Run]:
+    """Return the runs of all schedules, oldest first."""
+    query = select(schedule_runs).where(schedule_runs.c.team_id.in_(teams), schedule_runs.c.end_at >= since)
+    return [Run(**row._mapping) for row in tx.connection.execute(query.order_by(schedule_runs.c.start_at))]
+
+
+def put_seen(tx: Tx, machine: Machine, causes: Collection[str]) -> None:
+    """Store what was seen of a machine. The lock keeps this from overwriting a failure that is being recorded."""
+    own = (upkeep.c.scope == machine.scope) & (upkeep.c.target == machine.target)
+    query, mark = select(upkeep.c.body).where(own).with_for_update(), {SEEN: sorted(causes)}
+    body = tx.connection.scalar(query)
+    if body is None:  # a writer replaces the row, and only the next statement sees the new one
+        body = tx.connection.scalar(query)
+    if body is None:
+        tx.connection.execute(upkeep.insert(), vars(Upkeep(*machine.place, machine.team_id, body=mark)))
+    else:
+        tx.connection.execute(update(upkeep).where(own).values(body=body | mark))
+
+
+def seen(tx: Tx, machine: Machine) -> set[str]:
+    """Return what :func:`put_seen` has stored."""
+    status = patch_status_store.find(tx, *machine.place)
+    return set(status.body.get(SEEN, ())) if status else set()

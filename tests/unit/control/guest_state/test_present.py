@@ -1,0 +1,79 @@
+"""The one item of a guest in the console, the API and ``status``. The agents' results are synthetic."""
+
+from datetime import datetime
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.fleet import status
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.guest_state import seen
+from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support.operator_client import sign_in_as, submit
+from tests.support.overview import overview_of
+from tests.unit.control.activity.test_repairs import said
+
+
+@pytest.fixture
+def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> PackagedFleet:
+    """An update of cart will break shop."""
+    control = fleet.app.state.control
+    control.database.write_now(lambda tx: tx.connection.execute(guests.delete()))  # their ids are needed
+    made = PackagedFleet(control.database, now, {"shop": ["cart", "libssl"]})
+    control.clock = lambda: made.now
+    monkeypatch.setattr(status, "connect", order.connect)
+    made.publish("cart", breaks=("shop",))
+    made.publish("libssl")
+    return made
+
+
+def items(fleet: TestClient) -> list[dict[str, str]]:
+    return [item for item in fleet.get("/api/overview").json()["attention"] if "shop" in str(item)]
+
+
+def test_a_rollback_is_one_item_in_the_past_until_it_is_seen(sim: PackagedFleet, fleet: TestClient) -> None:
+    sim.order("shop")
+    (item,) = items(fleet)
+    assert item["tone"] == "warn"
+    assert "Before the rollback: app.service has failed" in item["detail"]
+    assert "held back cart 2 (shop)" in said("status --seen shop")
+    assert items(fleet) == []
+    assert fleet.put("/api/overview/seen/nobody").status_code == 404
+    sim.publish("cart", breaks=("shop",))
+    sim.order("shop")
+    assert len(items(fleet)) == 1
+
+
+def test_the_list_of_guests_shows_a_rollback_after_a_dry_run(sim: PackagedFleet, console: TestClient) -> None:
+    sim.order("shop")
+    sim.start(all=False, select={"names": ["shop"]}, policy={"mode": "dry-run"})
+    sim.run(300)
+    assert ">rolled back<" in console.get("/console/guests").text
+
+
+@pytest.mark.safeguard
+def test_seen_lifts_neither_the_need_of_a_repair_nor_a_hold(sim: PackagedFleet, fleet: TestClient) -> None:
+    sim.guests["shop"].has_snapshots = False
+    sim.order("shop")
+    before = sim.history("shop")
+    assert [item["tone"] for item in items(fleet)] == ["bad"]
+    assert "to repair shop" in said("status --seen shop")
+    assert items(fleet) == []
+    assert sim.history("shop") == before
+
+
+def test_the_button_needs_an_operator_and_marks_no_later_failure(sim: PackagedFleet, fleet: TestClient) -> None:
+    def form() -> dict[str, str]:
+        (state,) = overview_of(sim).states
+        return {"machine": state.machine.id, "version": seen.version([state])}
+
+    sim.order("shop")
+    stale = form()
+    sim.publish("cart", breaks=("shop",))
+    sim.order("shop")
+    operator = sign_in_as(fleet, "operator")
+    assert form()["version"] in operator.get("/console").text
+    assert submit(sign_in_as(fleet, "viewer"), "/console", "/console/seen", **form()).status_code == 403
+    assert submit(operator, "/console", "/console/seen", **stale).status_code == 409
+    assert "shop: rolled back" not in submit(operator, "/console", "/console/seen", **form()).text
