@@ -164,7 +164,7 @@ def test_a_run_whose_guests_are_gone_says_how_to_select_others(home: Forgotten) 
     home.run("schedule add weekly sat 02:00 --time-zone UTC --vmid 901")
     del home.guests[901]
     home.live()
-    reason = home.api.post("/api/schedules/weekly/run").raise_for_status().json()["last_run"]["reason"]
+    reason = home.api.post("/api/schedules/weekly/run").text
     assert "'nanny-ops schedule change weekly' with" in reason
 
 
