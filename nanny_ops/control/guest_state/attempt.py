@@ -134,7 +134,7 @@ def _of_order(patch: Patch) -> Mark:
         return Mark.ROLLED_BACK
     if patch.outcome in {Outcome.EXPIRED, Outcome.BLOCKED}:
         return Mark.MISSED
-    return _BY_LEVEL.get(patch.level or "", Mark.UNKNOWN)
+    return _BY_LEVEL.get(patch.level, Mark.UNKNOWN)
 
 
 def _after_all(mark: Mark) -> Mark:

@@ -7,6 +7,7 @@ from datetime import datetime
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
+from nanny_ops.control.guests import naming
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.protocol.logic import target_key
 
@@ -37,7 +38,7 @@ def needed(tx: Tx, team_ids: Iterable[str]) -> list[NeededRepair]:
             if damage is None or (present := _id_and_name(tx, scope, key)) is None:
                 continue
             target_id, name = present
-            patch = f"nanny-ops patch {key.vmid or name}"
+            patch = f"nanny-ops patch {naming.in_command(tx, team_id, scope, target) or name}"
             advice = f"Repair it and run '{patch}'. If it is fine as it is, run '{patch} --accept-loss'."
             repair = NeededRepair(
                 target_id=target_id,

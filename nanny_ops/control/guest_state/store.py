@@ -4,7 +4,7 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from sqlalchemy import ColumnElement, Select, func, select, update
+from sqlalchemy import ColumnElement, Select, case, func, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
@@ -22,7 +22,11 @@ from nanny_ops.protocol.verdict import PASSED
 #: The key in the body of a patch status, which follows a guest to another VMID.
 SEEN = "seen"
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
-_LEVEL = operations.c.verdict["level"].as_string()
+#: An order without a stored verdict counts by its status.
+_LEVEL = func.coalesce(
+    operations.c.verdict["level"].as_string(),
+    case((operations.c.status == Status.COMPLETED, "success"), else_="failed"),
+)
 _TARGET_LEVEL = func.coalesce(rollout_targets.c.verdict["level"].as_string(), "pending")
 
 
@@ -59,7 +63,7 @@ class Patch(NamedTuple):
     target: str
     guest_id: str | None
     created_at: datetime
-    level: str | None
+    level: str
     outcome: str | None
     scope: str
 

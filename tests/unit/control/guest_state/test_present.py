@@ -40,7 +40,7 @@ def test_a_rollback_is_one_item_in_the_past_until_it_is_seen(sim: PackagedFleet,
     assert "held back cart 2 (shop)" in said("status --seen shop")
     assert items(fleet) == []
     assert fleet.put("/api/overview/seen/nobody").status_code == 404
-    sim.publish("cart", breaks=("shop",))
+    sim.publish("libssl", breaks=("shop",))
     sim.order("shop")
     assert len(items(fleet)) == 1
 
@@ -70,7 +70,7 @@ def test_the_button_needs_an_operator_and_marks_no_later_failure(sim: PackagedFl
 
     sim.order("shop")
     stale = form()
-    sim.publish("cart", breaks=("shop",))
+    sim.publish("libssl", breaks=("shop",))
     sim.order("shop")
     operator = sign_in_as(fleet, "operator")
     assert form()["version"] in operator.get("/console").text
