@@ -41,6 +41,10 @@ class Process:
         """Return the entries of ``cmdline`` or ``environ``. Raises OSError."""
         return os.fsdecode((self.folder / file).read_bytes()).rstrip("\0").split("\0")
 
+    def environment(self) -> dict[str, str]:
+        """Return the variables with which it has started, in their order. Raises OSError."""
+        return {name: value for name, _, value in (word.partition("=") for word in self.words("environ"))}
+
     def runs(self, program: str) -> bool:
         """Return whether that is its program, or the script of its interpreter."""
         words = [word for word in self.words("cmdline") if not word.startswith("-")]
@@ -80,11 +84,15 @@ def _has_replaced_script(job: Process, shell: Process) -> bool:
     """Look for traces of ``exec``, which ``bash -c`` also uses for its last command."""
     if not (job.folder / "cwd").samefile(shell.folder / "cwd"):
         return True
+    own, inherited = job.environment(), shell.environment()
+    # bash and zsh name each command in "_". A shell in between leaves its own name there, or another order.
     if shell.name not in {"bash", "zsh"}:
-        return False
-    # These shells end a command's environment with its name. A shell in between leaves its own name, or another order.
-    name, _, program = job.words("environ")[-1].partition("=")
-    return name != "_" or not job.runs(program)
+        return own.get("_", "") not in {"", inherited.get("_")}
+    if "_" not in own or not job.runs(own["_"]):
+        return True
+    if shell.name == "bash":
+        return list(own)[-1] != "_"
+    return [name for name in own if name in inherited] != [name for name in inherited if name in own]
 
 
 if __name__ == "__main__":

@@ -20,8 +20,8 @@ from nanny_ops.protocol.prune import PruneRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.text.plural import counted
 
-#: The kind of order that each route places, unless the body names it.
-KIND_OF_ROUTE = {"patches": "patch", "reboots": "reboot"}
+#: The kinds of order that lose something, by their plural, as a route has it.
+KINDS: dict[str, AnyKind] = {"patches": "patch", "reboots": "reboot", "rollbacks": "rollback"}
 
 
 def remove_snapshots(context: Context) -> Found:
@@ -38,8 +38,8 @@ def remove_snapshots(context: Context) -> Found:
 def place(context: Context, route: str) -> Found:
     """Describe a single order: a patch without a way back, a reboot or a rollback."""
     body = context.request.body
-    kind = KIND_OF_ROUTE.get(route) or body.get("kind")
-    if kind not in ("patch", "reboot", "rollback"):
+    kind = KINDS.get(route) or next((one for one in KINDS.values() if one == body.get("kind")), None)
+    if kind is None:
         return
     request = context.body(order_kind.find(kind).request)
     agent = order_service.get_agent(context.tx, context.person, request.agent_id)

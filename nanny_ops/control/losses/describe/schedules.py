@@ -12,7 +12,7 @@ from nanny_ops.control.schedules.run import SCHEDULES
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import definition
 from nanny_ops.control.windows.window_service import WINDOWS
-from nanny_ops.protocol.logic import schedule_words
+from nanny_ops.protocol.logic import probe_text, schedule_words
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.schedule import Schedule
 from nanny_ops.protocol.window import Blackouts, WindowRequest
@@ -27,9 +27,9 @@ def remove(context: Context, key: str) -> Found:
     old = schedule_view.to_response(tx, row, context.now)
     covered, excluded = schedule_changes.targets_of(tx, old, context.now)
     yield originals.Schedule.read(tx, row.id)
-    targets = f" for {named(covered, 'target')}" if covered else ""
-    text = f"The schedule {row.name} no longer runs {schedule_words.time(old)},{targets}".rstrip(",")
-    yield Loss(code="schedule", text=f"{text}. Its reports and the held suspects stay.", names=covered)
+    text = f"The schedule {row.name}, {schedule_words.time(old)}, is deleted; its reports and the held suspects stay."
+    yield Loss(code="schedule", text=text, names=[row.name])
+    yield from _targets(covered)
     yield from _exclusions(excluded, list(old.policy.exclude))
     if (own := own_window.find(tx, row)) and len(schedule_store.filter_by(tx, window_id=own.id)) == 1:
         yield from _blackouts(own.definition.blackouts, Blackouts())
@@ -97,11 +97,15 @@ def _safeguards(old: Schedule, new: Schedule) -> Found:
         yield Loss(code="days", text=text)
     if old.policy.protect != "none" and (new.policy.mode, new.policy.protect) == ("apply", "none"):
         yield Loss(code="protection", text="Its guests no longer get a snapshot or backup before their patch.")
-    if probes := [probe.target or probe.kind for probe in dropped(old.policy.probes, new.policy.probes)]:
+    if probes := [probe_text.subject(probe) or probe.kind for probe in dropped(old.policy.probes, new.policy.probes)]:
         yield Loss(code="probes", text=f"It loses {named(probes, 'probe')}.", names=probes)
-    if new.changes and new.changes.removed and old.select != new.select:
-        gone = new.changes.removed
-        yield Loss(code="targets", text=f"It no longer covers {named(gone, 'target')}.", names=gone)
+    if new.changes and old.select != new.select:
+        yield from _targets(new.changes.removed)
+
+
+def _targets(names: list[str]) -> Found:
+    if names:
+        yield Loss(code="targets", text=f"It no longer covers {named(names, 'target')}.", names=names)
 
 
 def _exclusions(targets: list[str], packages: list[str]) -> Found:

@@ -50,6 +50,8 @@ def definitions(site: Site) -> dict[Any, Any]:
             {"excluded_targets": ["web1"], "excluded_packages": ["vim"], "blackouts": ["2031-01-01"]},
         ),
         ("schedule change week 03:30", {"days": []}),
+        ("schedule change week --probe tcp:80", {"probes": ["services"]}),
+        ("schedule change week --vmid 100", {}),
         ("window change week --clear-blackouts", {"blackouts": ["2031-01-01"]}),
         ("notification change me --rule cves-monthly", {"rules": ["digest", "failures"]}),
         (f"notification change me {MAIL} b@example.com", {"recipients": ["a@example.com"]}),
