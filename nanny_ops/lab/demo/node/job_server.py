@@ -46,9 +46,9 @@ class ShortWatch(Judgement):
 
     skipped: float = 0
 
-    def see(self, look: Look, at: float, *, may_start: bool = False) -> None:
+    def see(self, look: Look, at: float, **allowed: bool) -> None:
         """Judge a further look."""
-        super().see(look, at + self.skipped, may_start=may_start)
+        super().see(look, at + self.skipped, **allowed)
         self.skipped += self.pause - self.pause / SPEED
         self.pause /= SPEED
 

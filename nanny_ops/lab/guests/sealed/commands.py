@@ -47,8 +47,9 @@ class Shell:
                 continue
             text, code = self._run_chain(chain, pipeline.seconds)
             output += text
-        status = "missing" if code == 127 and not output else "exited"
-        return CommandResult(id="", command="", status=status, output=output, exit_code=code, error=problem)
+        if code == 127 and not output:
+            return CommandResult(id="", command="", status="missing", exit_code=code, error=problem)
+        return CommandResult(id="", command="", output=output, exit_code=code, error=problem)
 
     def _has(self, program: str) -> bool:
         return bool(_PROGRAMS.fullmatch(program)) or (self.proxmox is not None and program in _OF_PROXMOX)
