@@ -26,7 +26,7 @@ STATES: tuple[CveState, ...] = get_args(CveState)
 WITHOUT_DATA = frozenset({"unknown", "not_covered"})
 NO_AGENT = "No agent runs there."
 NO_ADVISORIES = (
-    "There are no advisories, so nothing is known. An admin switches them on with the setting advisory_feeds, or "
+    "There are no advisories, so nothing is known. An admin switches them on with 'nanny-ops cve enable', or "
     "imports a bundle with 'nanny-ops cve import'."
 )
 

@@ -20,6 +20,11 @@ def in_command(tx: Tx, team_id: str, scope: str, target: str) -> str:
     return words.get((scope, int(vmid)), vmid)
 
 
+def of_host(name: str) -> str:
+    """Return a host's name for a command; a placeholder for one that could end the command and begin another."""
+    return name if re.fullmatch(r"[\w.-]+", name) else "NAME"
+
+
 def _instead_of_vmids(tx: Tx, team_id: str) -> dict[tuple[str, int], str]:
     guests = record_store.names(tx, team_id)
     vmids, names = Counter(guest.vmid for guest in guests), Counter(guest.name for guest in guests)

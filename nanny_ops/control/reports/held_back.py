@@ -82,7 +82,8 @@ class HeldItems:
         if item is None or item.tone == "bad":
             return item
         if earlier := sorted(self.own[key] - told):
-            line = f"Also held back: {join_names(earlier)}; 'nanny-ops hold list' says why, and 'hold remove' ends it."
+            line = f"Also held back: {join_names(earlier)}; 'nanny-ops hold list' says why"
+            line += ", and 'nanny-ops hold remove' ends it."
             return replace(item, lines=[line])
         return None
 
@@ -129,7 +130,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         found.own[key] = {item.name for item in of_own}
         if own.damage:
             found.damaged.add(key)
-        named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or target.name
+        named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or naming.of_host(target.name)
         for item in _of_target(target, named, own, of_own, is_left_out=request.continues):
             found.of_targets[key] = item
         if own.loss and not own.damage and own.lost_at < subject.started_at:

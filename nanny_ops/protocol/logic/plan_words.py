@@ -10,7 +10,7 @@ from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_order import ANY_COUNT
-from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutTerms
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.updater import WHY_NOT_UPDATED
@@ -295,7 +295,9 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield from _watch(terms, targets)
     else:
         yield "No probe checks the health after the patch, so nothing is rolled back."
-    if len(targets) > 1 and policy.mode == "apply":
+    if len(targets) > 1 and isinstance(terms, RolloutRequest) and terms.by_hand:
+        yield "A failure of one does not stop the others."
+    elif len(targets) > 1 and policy.mode == "apply":
         yield {
             "verdict": "A target that loses a service, or whose health is unknown, counts as failed.",
             "outcome": "A loss that is not rolled back stops nothing, unless you choose '--halt-on verdict'.",

@@ -2,12 +2,14 @@
 
 import html
 import re
+from datetime import datetime
 from pathlib import Path
 
 import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.console import advice, directory
+from nanny_ops.control.findings import tracking
 from nanny_ops.control.patching.failure.held_versions import release_command
 from nanny_ops.protocol.finding import TOPICS
 from nanny_ops.protocol.verdict import CODES
@@ -102,6 +104,11 @@ def test_an_excluded_guest_is_included_where_its_patch_is_refused(console: TestC
     assert "Patch web1 now" in press(console, console.get(page).text, "End the exclusion").text
 
 
-def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fleet: TestClient) -> None:
-    assert "/console/new-schedule" in console.get("/console/rollouts").text
-    assert "/console/new-schedule" not in sign_in_as(fleet, "viewer").get("/console/rollouts").text
+def test_a_viewer_gets_no_button_that_changes_something(console: TestClient, fleet: TestClient, now: datetime) -> None:
+    kind = next(kind for kind, topic in TOPICS.items() if topic.advice.endswith("node patch"))
+    seen = tracking.Sighting(kind, "a1", "a1", "pve1", "/console/nodes", FORGED)
+    fleet.app.state.control.database.write_now(lambda tx: tracking.record(tx, "team-default", [seen], now))
+    viewer = sign_in_as(fleet, "viewer")
+    for page, form in {"rollouts": "new-schedule", "findings": "new-maintenance"}.items():
+        assert re.findall(r'class="button small" href="/console/(.*?)"', console.get(f"/console/{page}").text) == [form]
+        assert form not in viewer.get(f"/console/{page}").text

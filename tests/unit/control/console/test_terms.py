@@ -48,3 +48,8 @@ def test_a_policy_keeps_the_options_that_have_no_words() -> None:
 def test_window_is_described_in_words(now: datetime) -> None:
     window = WindowRequest(name="w", cron="0 2 * * *", duration_seconds=5400)
     assert terms.window(window, now) == "Every day at 02:00 (UTC), for 1 h 30 min"
+
+
+def test_the_orders_of_a_target_have_labels() -> None:
+    labels = [terms.step_label(step) for step in ("first_patch", "try12_probe", "failed_check")]
+    assert labels == ["Try 1: patch", "Try 12: health check", "Failed check"]
