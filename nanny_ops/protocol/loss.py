@@ -45,7 +45,7 @@ class Losses:
     """The losses of a request."""
 
     losses: list[Loss] = field(default_factory=list)
-    #: Why they are not known, such as a missing object or role; the request itself is then refused too, as a rule.
+    #: Why they are not known, such as a missing object; the request itself is then refused too, as a rule.
     refusal: str = ""
 
 

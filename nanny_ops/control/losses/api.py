@@ -15,7 +15,7 @@ from nanny_ops.control.losses import copies, forecast
 from nanny_ops.control.losses.describe.context import Context
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.state import Control, State
-from nanny_ops.errors import BadRequest, Conflict, Forbidden, NotFound, ValidationFailed
+from nanny_ops.errors import BadRequest, Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Losses, LossRequest, SavedCopy
 from nanny_ops.protocol.schedule import Schedule
@@ -29,7 +29,7 @@ REFUSED: dict[int | str, dict[str, Any]] = {
 }
 
 
-@router.post("/losses")
+@router.post("/losses", responses={403: REFUSED[403]})
 async def describe_losses(
     body: Annotated[LossRequest, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> Losses:
@@ -42,7 +42,7 @@ async def describe_losses(
         found = await agent_query.plan(
             control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
         )
-    except (BadRequest, Conflict, Forbidden, NotFound, ValidationFailed) as error:
+    except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
         return Losses(refusal=error.message)
     if body.keep and found.original:
         return Losses(losses=await control.database.write(lambda tx: found.keep(tx, now)))

@@ -17,7 +17,7 @@ from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.schedules.pages import form as schedule_form
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows.pages import window as window_pages
-from nanny_ops.errors import Forbidden, NotFound, ValidationFailed
+from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.logic.losing_acts import Act
 from nanny_ops.protocol.loss import Loss, LossRequest
@@ -32,7 +32,7 @@ async def describe_form(visit: AsVisit) -> Response:
     """Return the lines of the question for the form whose address is in ``_action``; none if it needs no question."""
     try:
         losses = await _losses(visit)
-    except (Forbidden, NotFound, ValidationFailed):  # the form itself is refused for that, and shows it at its field
+    except (NotFound, ValidationFailed):  # the form itself is refused for that, and shows it at its field
         losses = []
     asks = any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
     return JSONResponse({"lines": losing_acts.lines(losses) if asks else []})

@@ -49,6 +49,16 @@ def _finding(server: Server, team_id: str) -> str:
     return next(item.id for item in found if item.object_id == seen.object_id)
 
 
+def _copy(person: httpx.Client) -> str:
+    post(
+        person,
+        "/api/losses",
+        {"method": "DELETE", "path": f"/api/schedules/{SCHEDULE['name']}", "keep": True},
+        "losses",
+    )
+    return str(person.get("/api/saved-copies").json()["items"][0]["id"])
+
+
 def make(server: Server, team_id: str, person: httpx.Client, admin: httpx.Client, url: str) -> dict[str, str]:
     """Create one resource of each kind and return the ids; ``private_text`` is in those whose id is a mere number."""
     text = f"private-to-{team_id}"
@@ -56,6 +66,7 @@ def make(server: Server, team_id: str, person: httpx.Client, admin: httpx.Client
     document = person.post(f"/api/corpus/{corpus_id}/documents", content=f"# Rack\n\nThe rack is {text}.\n")
     return {
         **_orders(server, team_id, person),
+        "copy_id": _copy(person),
         "private_text": text,
         "finding_id": _finding(server, team_id),
         "corpus_id": corpus_id,

@@ -166,6 +166,10 @@ class Site:
         self.plane.control.database.write_now(lambda tx: tracking.record(tx, TEAM, [seen], now()))
         return self.first("findings?state=all")
 
+    def copied(self) -> str:
+        self.post("losses", {"method": "DELETE", "path": f"/api/windows/{self.new('windows')}", "keep": True})
+        return self.first("saved-copies")
+
     def asked(self) -> Any:
         return self.post("agent/message", {"message": f"reboot {self.vmid}"})
 
@@ -249,6 +253,7 @@ class Site:
             "investigations": self.investigated,
             "playbook-runs": self.played,
             "jobs": self.generated,
+            "saved-copies": self.copied,
             "findings": self.noticed,
             "synthetic": lambda: self.post("synthetic/generate", self.body("synthetic/generate"))["job_id"],
             "runs": lambda: self.asked()["run_id"],

@@ -85,8 +85,8 @@ NOUNS = {
     "/(drains|agent-schedule)/|/patches/{operation_id}(?=/result)": "operations",
 }
 ROUTES = sorted({(method, route.path) for route in routers.ROUTES for method in route.methods})
-#: Requests about what the team does not have (a signed order, a drain, a proposal): those who may get 404.
-WITHOUT_OBJECT = "/agent-schedule/|/drains/|/actions/"
+#: Requests about what the team does not have (a signed order, a drain, a proposal, a suspect): those who may get 404.
+WITHOUT_OBJECT = "/agent-schedule/|/drains/|/actions/|{exception_id}/targets/"
 GUEST = {"vmid": 9, "name": "g", "status": "running", "node": OURS}
 REPORTS = {
     "cluster": {"cluster_name": OURS, "cluster_id": OURS, "nodes": 1, "quorate": 1, "version": 1},
@@ -120,7 +120,7 @@ def value_of(site: Site, method: str, path: str, parameter: re.Match[str]) -> st
         "{team_id}$": TEAM,
         "{number}$": "1",
         "{cve_id}$": CVE,
-        "/(cve-targets|release-upgrades)/{target_id}$": site.agent,
+        "/(cve-targets|release-upgrades|targets)/{target_id}$": site.agent,
         "/advisory-feeds/{name}$": "kev",
         "{action}$": "pause",
         "{collection}$": "scripts",
@@ -167,6 +167,8 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
     }
     bodies: dict[str, Callable[[], Any]] = {
         "^/api/agent$": lambda: site.reading(site.agent),
+        "^/api/losses$": lambda: {"method": "POST", "path": "/api/prunes", "body": {"keep": 0}},
+        "^/console/losses$": lambda: {"_action": "/console/prunes"},
         "/exclusion$": lambda: {"reason": name},
         "/proxmox/": lambda: REPORTS[path.rpartition("/")[2]],
         "/agent-(policy|schedule)$": lambda: {"file": ""},

@@ -125,7 +125,10 @@ def destroyed(before: Rows, after: Rows) -> Iterator[str]:
             if new != value and is_lost and not BOOKKEEPING.fullmatch(f"{key[0]}.{name}"):
                 yield f"{key[0]}.{name}"
     for order in (after[key] for key in after.keys() - before.keys() if key[0] == "operations"):
-        is_bare = (order["request"].get("mode"), order["request"].get("protect", "none")) == ("apply", "none")
+        if order["parent_id"]:  # its parent has named the loss
+            continue
+        terms = order["request"].get("policy", order["request"])
+        is_bare = (terms.get("mode"), terms.get("protect", "none")) == ("apply", "none")
         if order["kind"] in {"prune", "reboot", "rollback"} or is_bare:
             yield order["kind"]
 

@@ -138,6 +138,16 @@ def test_a_copy_keeps_its_secrets_and_needs_the_role(site: Site) -> None:
         assert stranger.post(f"/api/saved-copies/{copy['id']}/restore", headers=headers).status_code == status
 
 
+def test_another_team_learns_no_loss_and_gets_no_copy(site: Site) -> None:
+    site.must(*WEEK, ME, "guest exclude web1")
+    stranger = sign_in_as(site.api, "operator", "other")
+    for action in ("schedules/week/delete", "notifications/me/remove", "agents/a1/revoke", "guests/guest-100/include"):
+        assert submit(stranger, "/console/guests", "/console/losses", _action=f"/console/{action}").json() == {
+            "lines": []
+        }
+    assert site.api.get("/api/saved-copies").json()["items"] == []
+
+
 def test_a_copy_is_kept_once_and_expires(database: Database, now: datetime) -> None:
     root, request = (
         database.read_now(account.local),
