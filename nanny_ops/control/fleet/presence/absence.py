@@ -9,8 +9,8 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import admission, agent_problem, missing_agent
-from nanny_ops.control.fleet.presence import store as presence_store
-from nanny_ops.control.fleet.presence.store import ReportedNode
+from nanny_ops.control.fleet.store import presence_store
+from nanny_ops.control.fleet.store.presence_store import ReportedNode
 from nanny_ops.protocol.text.clock import EPOCH
 
 Cause = Literal["replaced", "node_left", "locked_out", "node_offline", "never_reported", "silent"]
