@@ -23,7 +23,7 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.report import ReportItem
-from nanny_ops.protocol.rollout import MAX_TARGETS, PlannedPackage
+from nanny_ops.protocol.rollout import PlannedPackage
 from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
@@ -108,7 +108,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     suspects = Suspects.of_team(tx, subject.team_id)
     if request.policy.mode != "apply" or not suspects.histories:
         return HeldItems()
-    targets = rollout_store.target_page(tx, subject.parent_id, MAX_TARGETS, 0)[0]
+    targets = rollout_store.targets_among(tx, subject.parent_id, subject.only)
     pending = {
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
