@@ -39,7 +39,7 @@ GUEST_PLACES = {
 }
 #: The first match counts. A pattern allows only the options that its form has too.
 COUNTERPARTS = (
-    Counterpart("agent confirm {}", "Confirm…", "agents/{}", "operator", _OF_AGENT),
+    Counterpart("agent confirm {}", "Confirm…", "agents/{}", "operator", "on the page of the agent {}"),
     Counterpart("agent confirm ID", "Confirm…", "agents", "operator", _OF_AGENT),
     Counterpart("agent list", "Agents", "agents"),
     Counterpart("agent revoke {}", "Revoke…", "agents/{}", "operator", "on the page of the agent {}"),

@@ -192,7 +192,7 @@ def test_a_refused_patch_names_the_agent_that_waits_to_be_confirmed(home: Cluste
     assert next_step in skipped["reason"]
     assert next_step in home.api.post("/api/tools/patch_targets", json={"targets": ["903"]}).json()["summary"]
     console.post("/console/sign-in", data={"email": EMAIL, "password": PASSWORD})  # its session has expired
-    assert next_step in console.get(f"/console/guests/{home.stored()[903].id}").text
+    assert f"on the page of the agent {late}" in console.get(f"/console/guests/{home.stored()[903].id}").text
 
 
 def test_a_refused_patch_recommends_none_of_several_agents_that_wait(home: Cluster) -> None:
@@ -223,7 +223,7 @@ def test_one_button_accepts_a_node_that_waits(home: Cluster, console: TestClient
     home.tell(late, "pve3")
     page = f"/console/agents/{late}"
     shown = html.unescape(console.get(page).text)
-    assert f"If it is your node pve3 of home, run 'nanny-ops agent confirm {late}'" in shown
+    assert f"If it is your node pve3 of home, choose “Confirm” on the page of the agent {late}" in shown
     assert ("Revoke this agent" in shown, home.runner(903)) == (True, None)
     submit(console, page, f"{page}/confirm")
     home.tell(late, "pve3")
