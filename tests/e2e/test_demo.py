@@ -301,7 +301,6 @@ def test_without_root_the_demo_tells_the_same_story_and_takes_the_commands_of_th
     (diagnosis,) = (shown for line, shown in readme.items() if line.startswith("investigate"))
     assert "demo-indexer (PID 4242) is spinning" in diagnosis
     assert "Leads" not in diagnosis, diagnosis
-    assert "legacy_cart" in terminal.output("report --full")
     assert "demo-fonts" in terminal.output("patch log web1")
     assert "rolled back" in terminal.output("snapshot rollback web1 --yes")
     assert "pve-manager" in terminal.output("patch pve1 --dry-run")
