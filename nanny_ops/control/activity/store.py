@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from sqlalchemy import ColumnElement, and_, func, select
+from sqlalchemy import ColumnElement, and_, func, or_, select
 
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
@@ -104,7 +104,7 @@ def _is_told_by_a_state() -> ColumnElement[bool]:
         work.c.request["policy"]["mode"].as_string() == "apply",
         (work.c.id != operations.c.id) | (work.c.outcome == Outcome.PARTIAL),
     )
-    return is_patch | rollout.correlate(operations).exists()
+    return or_(is_patch, rollout.correlate(operations).exists())
 
 
 def _is_no_failure() -> ColumnElement[bool]:

@@ -99,11 +99,11 @@ def machines(tx: Tx, teams: Collection[str]) -> list[Machine]:
         Machine(key, team_id, name or str(vmid), node, scope, f"{kind}:{vmid}", vmid, since, status == "stopped")
         for key, team_id, name, node, scope, kind, vmid, since, status in tx.connection.execute(query)
     ]
-    hosts = select(*agents.c["id", "team_id", "hostname", "created_at"], _SCOPE)
+    hosts = select(*agents.c["id", "team_id", "hostname", "created_at"], _SCOPE.label("scope"))
     hosts = hosts.where(agents.c.team_id.in_(teams), agents.c.status != "revoked")
     return found + [
-        Machine(key, team_id, name, name, scope, host_key(key), None, since)
-        for key, team_id, name, since, scope in tx.connection.execute(hosts)
+        Machine(row.id, row.team_id, row.hostname, row.hostname, row.scope, host_key(row.id), None, row.created_at)
+        for row in tx.connection.execute(hosts)
     ]
 
 

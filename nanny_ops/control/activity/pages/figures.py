@@ -49,7 +49,8 @@ def _current(guests: GuestCounts) -> Figure:
     total = updates.total() - updates["left_alone"] - updates[""]
     others = {"with security updates": updates["security"], "unknown": updates["unknown"]}
     if not any(others.values()):
-        others = {"with updates": updates["pending"], "left alone": updates["left_alone"]}
+        others = {"with updates": updates["pending"]}
+    others["left alone"] = updates["left_alone"]
     note = ", ".join(f"{count:,} {words}" for words, count in others.items() if count) or counted(total, "guest")
     return Figure("Guests up to date", updates["up_to_date"], note, "plain", f"{GUESTS}?sort=updates", total)
 

@@ -159,8 +159,8 @@ class Browser:
 
     def assert_status(self, expected: NextRun) -> None:
         text = self.read("/console")
-        assert f"week {expected.start:%a, %b %d, %H:%M} UTC" in text
-        assert sum(map(int, re.findall(r"(\d+) left alone", text))) == len(expected.left_alone)
+        assert f"Next run {expected.start:%b %-d %a %H:%M} UTC · week" in text
+        assert sum(map(int, re.findall(r"\b(\d+) left alone", text))) == len(expected.left_alone)
         assert guests_in(r"All guests except([^·]*)", self.read("/console/schedules")) == expected.excluded
         assert (SUSPECT in self.read("/console/holds")) == expected.holds_suspect
 

@@ -77,7 +77,7 @@ def test_a_hold_by_the_listed_name_keeps_an_application_without_an_alarm(
     key = roll_out(site, UPDATERS)
     assert site.started == []
     assert site.sim.targets(key)["shop"].verdict.level == "success"
-    assert "shop: " not in fleet.get("/api/overview").text
+    assert guest_items(fleet) == []
     run("nanny-ops hold remove notes")
     run("nanny-ops patch shop --updaters --yes --exclude notes")
     assert site.started == []
@@ -145,15 +145,19 @@ def test_the_pages_name_the_application(site: Site, fleet: TestClient) -> None:
     assert "notes 1.0 to 1.1: updated." in console.get(f"/console/orders/{patch}").text
 
 
+def guest_items(fleet: TestClient) -> list[str]:
+    return [item["title"] for item in fleet.get("/api/overview").json()["attention"] if item["target_id"]]
+
+
 def test_a_failed_updater_heads_the_result_and_stays_in_the_status(site: Site, fleet: TestClient) -> None:
     site.trouble = "rate_limit"
     done = CliRunner().invoke(app, ["patch", "shop", "--updaters", "--yes"])
     assert done.exit_code == patch_wait.PARTIAL
     assert "the update of notes failed" in done.stdout.splitlines()[0]
-    assert "shop: " in fleet.get("/api/overview").text
+    assert guest_items(fleet) == ["shop: with an application left"]
     site.trouble = ""
     run("nanny-ops patch shop --updaters --yes")
-    assert "shop: " not in fleet.get("/api/overview").text
+    assert "application" not in " ".join(guest_items(fleet))
 
 
 def test_a_patch_by_hand_leaves_a_release_that_a_schedule_holds(site: Site) -> None:
