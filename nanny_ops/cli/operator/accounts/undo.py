@@ -20,9 +20,9 @@ def undo(
     as_json: AsJson = False,
     local: Local = False,
 ) -> None:
-    """Bring back a schedule, window, notification, team key or account.
+    """Bring back what a command has removed or replaced.
 
-    A command that removes or changes one keeps a copy for 30 days, and prints its id.
+    A copy of a schedule, window, notification, team key or account is kept for 30 days; the command prints its id.
     """
     with accounts(local=local) as calls:
         if not copy:

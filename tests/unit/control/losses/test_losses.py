@@ -51,7 +51,7 @@ def definitions(site: Site) -> dict[Any, Any]:
         ),
         ("schedule change week 03:30", {"days": []}),
         ("schedule change week --probe tcp:80", {"probes": ["services"]}),
-        ("schedule change week --vmid 100", {}),
+        ("schedule change week --vmid 101", {}),
         ("window change week --clear-blackouts", {"blackouts": ["2031-01-01"]}),
         ("notification change me --rule cves-monthly", {"rules": ["digest", "failures"]}),
         (f"notification change me {MAIL} b@example.com", {"recipients": ["a@example.com"]}),
