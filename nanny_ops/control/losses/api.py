@@ -30,7 +30,7 @@ REFUSED: dict[int | str, dict[str, Any]] = {
 
 
 @router.post("/losses", responses={403: REFUSED[403]})
-async def describe_losses(
+async def preview_losses(
     body: Annotated[LossRequest, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> Losses:
     """Say what another request would destroy or replace; it is never performed. Needs the role of that request."""

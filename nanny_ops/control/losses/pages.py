@@ -11,10 +11,10 @@ from nanny_ops.control.admin import pages as admin_pages
 from nanny_ops.control.console.form_values import texts
 from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.losses import api as loss_api
-from nanny_ops.control.losses import forms
+from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.notifications import pages as notification_pages
 from nanny_ops.control.schedules.api import schedule as schedule_api
-from nanny_ops.control.schedules.pages import form as schedule_form
+from nanny_ops.control.schedules.pages import form as schedule_form_pages
 from nanny_ops.control.windows import api as window_api
 from nanny_ops.control.windows.pages import window as window_pages
 from nanny_ops.errors import NotFound, ValidationFailed
@@ -40,14 +40,14 @@ async def describe_form(visit: AsVisit) -> Response:
 
 async def _losses(visit: Visit) -> list[Loss]:
     sent = await texts(visit)
-    if (form := forms.find(sent.get("_action", ""))) is None:
+    if (form := losing_forms.find(sent.get("_action", ""))) is None:
         return []
     fields = {name: quote(sent.get(name, ""), safe="") for name in ("force", "team_id")}
     method, _, path = form[0].format(*form[1], **fields).partition(" ")
     request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": True})
     if found := losing_acts.find(request):
         request = replace(request, body=await _body(visit, *found))
-    return (await loss_api.describe_losses(request, visit.person, visit.control)).losses
+    return (await loss_api.preview_losses(request, visit.person, visit.control)).losses
 
 
 async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
@@ -55,7 +55,7 @@ async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
     form, sent = await visit.request.form(), await texts(visit)
     if act is Act.CHANGE_SCHEDULE:
         schedule = await schedule_api.get_schedule(keys[0], visit.person, visit.control)
-        return asdict(await schedule_form.read_definition(visit, schedule, form))
+        return asdict(await schedule_form_pages.read_definition(visit, schedule, form))
     if act is Act.CHANGE_WINDOW:
         window = await window_api.get_window(keys[0], visit.person, visit.control)
         return asdict(window_pages.read_definition(visit, window, form))

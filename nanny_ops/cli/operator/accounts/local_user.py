@@ -17,7 +17,7 @@ from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.losses import copies, forecast
-from nanny_ops.control.losses.describe import access as access_losses
+from nanny_ops.control.losses.describe import access
 from nanny_ops.control.losses.describe.context import Context
 from nanny_ops.control.settings_loader import load
 from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
@@ -102,7 +102,7 @@ class LocalUsers:
     def reset_second_factor(self, email: str) -> bool:
         """Remove an account's second factor; return whether it had one. The API has no such call. Raises NotFound."""
         user_id = self.user(email).id
-        with losses.announced(self.within(lambda tx: access_losses.second_factor(tx, user_id, email))):
+        with losses.announced(self.within(lambda tx: access.second_factor(tx, user_id, email))):
             return self.within(
                 lambda tx: second_factor.reset(tx, account.visible(tx, self.get_person(tx), user_id), now())
             )

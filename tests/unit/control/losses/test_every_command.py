@@ -12,7 +12,8 @@ import pytest
 
 from nanny_ops.cli.node import main as node_main
 from nanny_ops.control.http import caller as http_caller
-from nanny_ops.control.losses import forecast, forms
+from nanny_ops.control.losses import forecast
+from nanny_ops.control.losses import forms as losing_forms
 from nanny_ops.control.routes import ROUTES
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.logic.losing_acts import Act
@@ -84,12 +85,13 @@ HARMLESS = """
     create_notification_target create_package_exception create_play_report create_readiness_checks create_reference
     create_release create_run create_schedule create_script create_second_factor_key create_signing_key
     create_supply_option create_team create_thread create_ticket create_token create_tool_proposal create_user
-    create_window delete_thread describe_losses endorse_signing_key enroll_agent generate_content generate_logs
+    create_window delete_thread preview_losses endorse_signing_key enroll_agent generate_content generate_logs
     generate_synthetic_data halt_rollout ingest_alerts ingest_metrics login login_as_developer login_by_form logout
     mute_finding pause_maintenance pause_rollout pause_schedule plan_rollout preview_new_window preview_playbook_run
     refresh_advisory_feeds refresh_session rename_team resume_agent resume_maintenance resume_rollout resume_schedule
     retry_notifications run_tool send_test_notification sign_release sign_script skip_schedule stream_answer
     toggle_cache unmute_finding update_thread upload_advisory_feed
+    mark_item_seen
 """
 #: Routes that start work which has a plan, a question or a way back of its own.
 PLANNED = """
@@ -201,9 +203,9 @@ def test_every_route_that_writes_is_described_or_loses_nothing() -> None:
 def test_every_form_that_removes_something_is_described() -> None:
     paths = [route.path.replace("{action}", "abort") for route, _ in writing_routes("/console/")]
     removing = [path for path in paths if re.search(r"/(delete|remove|revoke|retire|cancel|abort|leave)$", path)]
-    assert [path for path in removing if not forms.find(path)] == ["/console/chat/runs/{run_id}/cancel"]
-    described = list(filter(None, map(forms.find, paths)))
-    assert {request for request, _ in described} == set(forms.FORMS.values())
+    assert [path for path in removing if not losing_forms.find(path)] == ["/console/chat/runs/{run_id}/cancel"]
+    described = list(filter(None, map(losing_forms.find, paths)))
+    assert {request for request, _ in described} == set(losing_forms.FORMS.values())
     for request, keys in described:
         method, path = request.format(*keys, force="", team_id="default").split()
         assert losing_acts.find(LossRequest(method=method, path=f"/api/{path}")), request
