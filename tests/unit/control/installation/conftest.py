@@ -16,6 +16,7 @@ from nanny_ops.cli.operator.main import app
 from nanny_ops.cli.operator.notifications import notification
 from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.schedules import schedule
+from nanny_ops.cli.operator.support.name_lookup import Names
 from nanny_ops.control.accounts import users
 from nanny_ops.control.admin import dependency
 from nanny_ops.control.agents.store import agent_store
@@ -71,8 +72,9 @@ class Forgotten(Cluster):
         return result.stdout
 
     def follow(self, code: str, command: str, typed: str = "") -> str:
-        """Run a command as a problem prints it."""
-        (line,) = re.findall(f"'nanny-ops ({command}[^']*)'", self.problems()[code].detail)
+        """Run a command as ``status`` prints it, with names in place of ids."""
+        printed = Names(order.connect)(self.problems()[code].detail)
+        (line,) = re.findall(f"'nanny-ops ({command}[^']*)'", printed)
         return self.run(line, typed)
 
 
