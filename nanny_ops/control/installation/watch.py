@@ -12,7 +12,8 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import agent_decision
 from nanny_ops.control.fleet.presence.absence import Absences
-from nanny_ops.control.installation import announcement, problems
+from nanny_ops.control.installation import announcement
+from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation import store as installation_store
 from nanny_ops.control.installation.checks.control_plane import MAKE_ROOM
 from nanny_ops.control.installation.problem import Problem
@@ -51,7 +52,9 @@ class InstallationWatch:
         if last is None or abs(now - last) > LONGEST_STEP:  # all agents seem silent until their next report
             return
         for team_id in await self.database.read(team_store.every):
-            found = await self.database.read(partial(problems.find, teams=[team_id], settings=self.settings, now=now))
+            found = await self.database.read(
+                partial(installation_problems.find, teams=[team_id], settings=self.settings, now=now)
+            )
             await self.database.write_background(partial(_record, team_id=team_id, found=found, now=now))
 
     async def _alarm(self, fault: str, now: datetime) -> None:

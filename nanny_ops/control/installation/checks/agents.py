@@ -7,7 +7,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops import __version__
-from nanny_ops.control.agents import agent_service, duplicate
+from nanny_ops.control.agents import agent_service
+from nanny_ops.control.agents import duplicate as duplicate_service
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -65,7 +66,9 @@ def _without_orders(tx: Tx, agents: Sequence[Agent], settings: Settings, now: da
     for agent in agents:
         if agent.id in duplicates:
             title = f"The agent on {agent.hostname} is a duplicate and gets no orders"
-            yield _problem(agent, "agent_duplicate", "bad", title, duplicate.explain(duplicates[agent.id]), None)
+            yield _problem(
+                agent, "agent_duplicate", "bad", title, duplicate_service.explain(duplicates[agent.id]), None
+            )
         if agent.id in paused:
             title = f"Orders on {agent.hostname} are paused after failures"
             yield _problem(agent, "agent_paused", "bad", title, paused[agent.id].reason, None)

@@ -24,7 +24,7 @@ from nanny_ops.control.events.fleet_events import OWN_PROBLEM, subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.http import caller as http_caller
-from nanny_ops.control.installation import problems
+from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.installation.watch import InstallationWatch
 from tests.support.operator_client import PASSWORD
@@ -63,7 +63,7 @@ class Forgotten(Cluster):
         return [(one.kind, one.payload["record"]["object"]) for one in found]
 
     def problems(self) -> dict[str, Problem]:
-        found = self.database.read_now(lambda tx: problems.find(tx, TEAM, self.control.settings, self.now))
+        found = self.database.read_now(lambda tx: installation_problems.find(tx, TEAM, self.control.settings, self.now))
         return {problem.code: problem for problem in found}
 
     def run(self, line: str, typed: str = "") -> str:

@@ -4,7 +4,8 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.installation import announcement, problems
+from nanny_ops.control.installation import announcement
+from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation import store as installation_store
 from nanny_ops.control.settings import Settings
 from tests.unit.control.fleet.site import TEAM, Site
@@ -16,7 +17,7 @@ def test_a_problem_and_a_version_keep_their_first_time(database: Database, now: 
 
     def look(tx: Tx) -> None:
         installation_store.note_version(tx, "1.0.0", site.now)
-        announcement.record(tx, team_id, problems.find(tx, TEAM, Settings(), site.now), site.now)
+        announcement.record(tx, team_id, installation_problems.find(tx, TEAM, Settings(), site.now), site.now)
 
     for hours in (1, 2, 3):
         site.now = now + timedelta(hours=hours)
