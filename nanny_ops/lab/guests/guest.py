@@ -54,7 +54,12 @@ def push(guest: Guest, source: str, target: str, *, perms: str = "", user: str =
     guest.enter()
     owner = _number(guest, "passwd", "uid", user)
     owning_group = _number(guest, "group", "gid", group)
+    is_new = not os.path.exists(guest.resolve(target))  # noqa: PTH110
     writing = _create(guest.resolve(target), target)
+    if is_new:  # pct writes as the guest's root, who has another id in an unprivileged container
+        top = os.stat("/")  # noqa: PTH116
+        with suppress(OSError):  # a simulated guest has no root of its own
+            os.fchown(writing, top.st_uid, top.st_gid)
     _copy(reading, writing)
     if perms:
         os.fchmod(writing, int(perms, 8))
