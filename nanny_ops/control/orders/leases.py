@@ -93,7 +93,7 @@ def acknowledge(
     if refused:
         ended = lifecycle.move(tx, order, Status.FAILED, now, outcome=Outcome.REFUSED.value, reason=refused)
         return Reply(answer=_answer(ended), ended=ended)
-    return Reply(answer=kind.on_start_answer(tx, order, _begin(tx, order, ack.claim, now)))
+    return Reply(answer=kind.on_start_answer(tx, order, _begin(tx, order, ack.claim, now), now))
 
 
 def adopt(tx: Tx, order: StoredOrder, claim: str, started_at: datetime, now: datetime) -> AckAnswer:
@@ -246,7 +246,7 @@ def _queue_cutoff(now: datetime) -> datetime:
 def _retry_reply(tx: Tx, order: StoredOrder, claim: str, now: datetime) -> Reply:
     if claim == (order.claim or ""):
         answer = _extend(tx, order, now) if claim else _answer(order)
-        return Reply(answer=find(order.kind).on_start_answer(tx, order, answer))
+        return Reply(answer=find(order.kind).on_start_answer(tx, order, answer, now))
     left = (order.lease_until or order.expires_at) - now
     if left > timedelta():
         return Reply(wait=LeaseHeld(retry_after=min(left // SECOND + 1, CLAIM_RETRY)), bound="lease")

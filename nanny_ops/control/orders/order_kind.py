@@ -241,9 +241,9 @@ class OrderKind(Generic[Request, Result, Response]):
         del order
         return answer
 
-    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer, now: datetime) -> AckAnswer:
         """Return the permission to start with what is too large or too private for the order's record."""
-        del tx, order
+        del tx, order, now
         return answer
 
 

@@ -5,6 +5,8 @@ A check with ``verifies`` gets it in the answer that lets the check begin. So it
 then, and never into the event log, which has the order's record. The control plane does not unpack it.
 """
 
+from datetime import datetime
+
 from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -41,7 +43,7 @@ def to_keep(tx: Tx, patch: StoredOrder, baseline: str) -> str:
     return baseline if agent is not None and agent.cluster_pk is not None else ""
 
 
-def for_check(tx: Tx, check: StoredOrder) -> BeforePatch | None:
+def for_check(tx: Tx, check: StoredOrder, now: datetime) -> BeforePatch | None:
     """Return what the agent of an order needs of the patch that the order verifies; None if it verifies none."""
     patch_id = check.request_as(PatchSpec).verifies
     patch = order_store.find(tx, patch_id) if patch_id else None
@@ -53,7 +55,7 @@ def for_check(tx: Tx, check: StoredOrder) -> BeforePatch | None:
     return BeforePatch(
         baseline=_baseline_for(tx, patch, agent),
         is_rolled_back=_is_rolled_back(tx, patch),
-        may_remedy=check.request_as(PatchSpec).may_remedy,
+        may_remedy=now.timestamp() < check.request_as(PatchSpec).remedy_until,
     )
 
 

@@ -251,9 +251,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         spec = order.request_as(PatchSpec)
         return replace(answer, exclude=spec.excluded_on_node, repair_decision=spec.repair_decision)
 
-    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+    def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer, now: datetime) -> AckAnswer:
         """Give a later check the state before its patch."""
-        return replace(answer, before_patch=carried_baseline.for_check(tx, order))
+        return replace(answer, before_patch=carried_baseline.for_check(tx, order, now))
 
     def on_expiry(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[Outcome, str]:
         """Emit a last line of output that has no newline, such as a prompt."""

@@ -67,8 +67,8 @@ class PatchSpec(PatchOptions):
     reboot: Literal["never", "if-required", "always"] = "never"
     #: Whether it is the last look of its rollout at a target that has passed.
     is_recheck: bool = False
-    #: Whether that look may restart the services of a lost function.
-    may_remedy: bool = False
+    #: That look may restart the services of a lost function if it begins before this Unix time, its window's end.
+    remedy_until: int = 0
     client_round: ClientRound | None = None
     #: Whether it waits for the rest of its batch, since the control plane runs in its guest.
     last: bool = False

@@ -110,7 +110,9 @@ def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay:
         return False
     spec = replace(child.request_as(PatchSpec), verifies=verification.baseline_patch(run, target), is_recheck=True)
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    child = child.with_request(replace(spec, may_remedy=run.request.policy.undo_losses and current is not None))
+    if run.request.policy.undo_losses and current is not None:
+        spec = replace(spec, remedy_until=int(current.end.timestamp()))
+    child = child.with_request(spec)
     child = child.with_request(replace(child.spec, attempt=attempt))
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
     lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))

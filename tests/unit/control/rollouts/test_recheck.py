@@ -158,7 +158,8 @@ def test_only_the_recheck_of_a_policy_that_undoes_losses_may_restart(sim: Simula
     sim.start(**TERMS | {"policy": WATCHED | {"undo_losses": undo_losses}})
     sim.run()
     assert (
-        sim.database.read_now(lambda tx: carried_baseline.for_check(tx, sim.jobs[-1].order)).may_remedy is undo_losses
+        sim.database.read_now(lambda tx: carried_baseline.for_check(tx, sim.jobs[-1].order, sim.now)).may_remedy
+        is undo_losses
     )
 
 
@@ -169,3 +170,15 @@ def test_a_function_that_a_restart_at_the_recheck_brings_back_is_a_warning(sim: 
     sim.run()
     assert (sim.get(key).outcome, codes(sim, key, "db")) == ("ok", ["restarted_later"])
     assert "app.service" in sim.targets(key)["db"].verdict.lines()[0]
+
+
+@pytest.mark.safeguard
+def test_a_recheck_that_begins_after_its_window_restarts_nothing(sim: SimulatedFleet) -> None:
+    end = sim.now + timedelta(hours=3)
+    sim.start(until=stamp(end), **TERMS | {"policy": WATCHED | {"undo_losses": True}})
+    sim.run()
+    last = sim.jobs[-1]
+    found = sim.database.read_now(
+        lambda tx: [carried_baseline.for_check(tx, last.order, at) for at in (last.start, end)]
+    )
+    assert [one.may_remedy for one in found] == [True, False]
