@@ -121,3 +121,9 @@ def test_a_backup_of_the_data_alone_says_what_it_lacks(old: PlaneMachine, new: P
     file = backup.make(Installation(settings), now()).file
     assert "lacks control.toml, the CA" in new.run("db", "restore", "--force", str(file))
     assert etc(new) == before
+
+
+def test_a_restore_names_the_files_that_it_replaces(old: PlaneMachine, new: PlaneMachine) -> None:
+    file = str(old.back_up())
+    assert str(new.tls / "ca-key.pem") in new.run("db", "restore", "--force", file)
+    assert str(new.tls / "ca-key.pem") not in new.run("db", "restore", "--force", file)

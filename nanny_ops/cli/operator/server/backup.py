@@ -48,6 +48,7 @@ class Made:
     """A new backup, the old ones that were deleted, and sentences on what it lacks."""
 
     file: Path
+    size: int
     deleted: list[Path]
     gaps: list[str]
 
@@ -74,7 +75,7 @@ def make(installation: Installation, now: datetime) -> Made:
         deleted = backup.surplus(directory, settings.backup_keep)
         for old in deleted:
             old.unlink(missing_ok=True)
-    return Made(target, deleted, saved.gaps)
+        return Made(target, target.stat().st_size, deleted, saved.gaps)
 
 
 def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Manifest, Plan]:
@@ -90,7 +91,8 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
         unpacked = backup.unpack(file, tree, as_service)
         _fits(settings, unpacked, file)
         planned = restored_files.plan(installation, unpacked, force=force)
-        with losses.announced(_replaced(settings, unpacked) if force else []), as_service():
+        lost = [*_replaced(settings, unpacked), *_replaced_files(planned)] if force else []
+        with losses.announced(lost), as_service():
             if unpacked.kind == "sqlite":
                 _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
             else:
@@ -135,6 +137,16 @@ def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
     present = settings.data_dir / DATABASE["sqlite"]
     kept = f"It is kept as {present}{BEFORE}, until the next restore."
     return [Loss(code="database", text=f"{text} {kept}", names=[str(present)])] if present.exists() else []
+
+
+def _replaced_files(planned: Plan) -> list[Loss]:
+    names = [
+        str(path)
+        for path, file in planned.files.items()
+        if path.exists() and (file is None or file.content != path.read_bytes())
+    ]
+    text = f"Files of this machine are replaced, and kept as *{BEFORE}: {', '.join(names)}."
+    return [Loss(code="files", text=text, names=names)] if names else []
 
 
 def _keep_from_running(settings: Settings) -> None:

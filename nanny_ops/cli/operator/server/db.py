@@ -78,8 +78,7 @@ def backup(as_json: AsJson = False) -> None:
     made = copies.make(installation.find(os.environ), now())
     for gap in made.gaps:
         typer.echo(gap, err=True)
-    created, gone = made.file, made.deleted
-    size = created.stat().st_size
+    created, size, gone = made.file, made.size, made.deleted
     if as_json:
         typer.echo(json.dumps({"path": str(created), "size_bytes": size, "deleted_count": len(gone)}))
     else:  # installers of earlier releases read the path from this line
