@@ -46,7 +46,7 @@ def announced(losses: "Sequence[Loss]", *, yes: bool = False) -> Iterator[None]:
         yield
     else:
         yield
-        if not CONSENT.get(Consent()).is_quiet:
+        if not CONSENT.get(Consent()).is_quiet and sys.stderr is not None:  # without one, print takes stdout
             _show(losses)
 
 

@@ -40,24 +40,26 @@ def settle(tx: Tx, team_id: str) -> None:
     """Write VMIDs in place of ids wherever they stand for the same guests."""
     for choice in word_store.choices(tx, team_id):
         if choice.guests.guest_ids:
-            word_store.rewrite(tx, choice, partial(_with_numbers, tx, team_id))
+            word_store.rewrite(tx, choice, partial(with_numbers, tx, team_id))
 
 
 def _to_ids(tx: Tx, team_id: str, choice: Choice, vmid: int) -> list[Record]:
     holders = record_store.with_vmid(tx, team_id, vmid)
-
-    def change(guests: Select) -> Select:
-        if vmid not in guests.vmids:
-            return guests
-        ids = dict.fromkeys([*guests.guest_ids, *(record.id for record in holders)])
-        return replace(guests, vmids=[number for number in guests.vmids if number != vmid], guest_ids=list(ids))
-
     if holders:
-        word_store.rewrite(tx, choice, change)
+        word_store.rewrite(tx, choice, partial(with_ids, vmid=vmid, ids=[record.id for record in holders]))
     return holders
 
 
-def _with_numbers(tx: Tx, team_id: str, guests: Select) -> Select:
+def with_ids(guests: Select, vmid: int, ids: Collection[str]) -> Select:
+    """Return a selection with the ids of guests in place of their VMID."""
+    if vmid not in guests.vmids:
+        return guests
+    vmids = [number for number in guests.vmids if number != vmid]
+    return replace(guests, vmids=vmids, guest_ids=list(dict.fromkeys([*guests.guest_ids, *ids])))
+
+
+def with_numbers(tx: Tx, team_id: str, guests: Select) -> Select:
+    """Return a selection with VMIDs in place of the ids for which they say the same."""
     for vmid in sorted({record.vmid for record in record_store.with_ids(tx, team_id, guests.guest_ids)}):
         holders = {record.id for record in record_store.with_vmid(tx, team_id, vmid)}
         if holders and holders.issubset(guests.guest_ids):

@@ -16,6 +16,8 @@ from nanny_ops.protocol.loss import KEPT_DAYS, SavedCopy
 from nanny_ops.protocol.text.clock import stamp
 
 PURPOSE = b"saved copies"
+#: The width of the column; an image with its digest can be longer.
+MAX_NAME = 255
 
 
 def keep(tx: Tx, original: Original, now: datetime) -> str:
@@ -23,7 +25,8 @@ def keep(tx: Tx, original: Original, now: datetime) -> str:
     content = msgspec.json.encode(original)
     key = hmac.digest(tx.seal, PURPOSE + content, "sha256").hex()[:12]
     sealed = secret_box.seal(tx, PURPOSE, key, content)
-    loss_store.put(tx, loss_store.Row(key, original.team_id, original.kind, original.name, now, sealed))
+    name = original.name[:MAX_NAME]
+    loss_store.put(tx, loss_store.Row(key, original.team_id, original.kind, name, now, sealed))
     return key
 
 

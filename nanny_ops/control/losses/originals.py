@@ -13,8 +13,11 @@ from nanny_ops.control.accounts.store import identity_store, second_factor_store
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.guests import named_guests
+from nanny_ops.control.guests.named_guests import NamedGuests
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.schedules import conflict, own_window, schedule_service
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import store as window_store
@@ -87,21 +90,30 @@ class Schedule(Original):
     window: Window
     paused_until: datetime | None
     skip_at: datetime | None
+    selected: NamedGuests
+    excluded: NamedGuests
 
     @classmethod
     def read(cls, tx: Tx, key: str) -> Self | None:
         """Return the schedule."""
         for row in schedule_store.filter_by(tx, id=key):
             if window := Window.read(tx, row.window_id):
-                return cls(key, row.team_id, row.name, row.definition, window, row.paused_until, row.skip_at)
+                request = row.definition
+                named = [named_guests.of(tx, row.team_id, part) for part in (request.select, request.exclude)]
+                return cls(key, row.team_id, row.name, request, window, row.paused_until, row.skip_at, *named)
         return None
 
     def restore(self, tx: Tx, person: Person, now: datetime) -> None:
         """Restore it under its ID, so that it has its runs again. A window that others use stays as it is."""
+        request = replace(
+            self.request,
+            select=named_guests.follow(tx, self.team_id, "select", self.request.select, self.selected),
+            exclude=named_guests.follow(tx, self.team_id, "exclude", self.request.exclude, self.excluded),
+        )
         if Window.read(tx, self.window.id) is None:
             self.window.restore(tx, person, now)
         if self.read(tx, self.id) is None:
-            drafted, _ = schedule_service.draft(tx, person, "", self.request, now)
+            drafted, _ = schedule_service.draft(tx, person, "", request, now)
             skip_at = self.skip_at if self.skip_at and self.skip_at > now else None
             drafted = replace(drafted, id=self.id, paused_until=self.paused_until, skip_at=skip_at)
             schedule_service.add(tx, drafted, now, sets_time=True)
@@ -110,7 +122,7 @@ class Schedule(Original):
         night = None
         if users == [self.id] and own_window.is_own(self.window.row.definition):
             night = Occurrences(self.window.row.definition, self.window.calendars)
-        schedule_service.change(tx, person, self.id, self.request, now, night=night)
+        schedule_service.change(tx, person, self.id, request, now, night=night)
 
 
 @dataclass(frozen=True)
@@ -203,4 +215,26 @@ class Account(Original):
             second_factor_store.add(tx, self.second_factor)
 
 
-KINDS: dict[str, type[Original]] = {one.kind: one for one in (Window, Schedule, Notification, TeamKey, Account)}
+@dataclass(frozen=True)
+class Suspect(Original):
+    """A held suspect, as the changes that its release makes."""
+
+    kind = "suspect"
+    role = "operator"
+
+    changes: list[suspect_release.Change]
+
+    @classmethod
+    def read(cls, tx: Tx, key: str) -> None:
+        """Return nothing, since the restore of a suspect replaces nothing."""
+        del tx, key
+
+    def restore(self, tx: Tx, person: Person, now: datetime) -> None:
+        """Hold it again."""
+        del person, now
+        suspect_release.take_back(tx, self.team_id, self.changes)
+
+
+KINDS: dict[str, type[Original]] = {
+    one.kind: one for one in (Window, Schedule, Notification, TeamKey, Account, Suspect)
+}

@@ -14,7 +14,8 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching import hold, hold_admin
-from nanny_ops.control.patching.failure import failure_history, held_suspects, hold_proposal
+from nanny_ops.control.patching.failure import held_suspects, hold_proposal
+from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, package_store
@@ -54,7 +55,7 @@ def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | Pa
     if suspect is None:
         return hold_admin.remove(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
-    failure_history.release(tx, suspect.team_id, (suspect.package, suspect.version), suspect.undone_on)
+    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=True))
     return _released(tx, suspect, now)
 
 
@@ -62,9 +63,21 @@ def release_for(tx: Tx, person: Person, key: str, target_id: str, now: datetime)
     """Release a suspect for one guest or agent; it stays held for the others. Raises NotFound, Forbidden."""
     suspect = _suspect_on(tx, person, key, target_id)
     person.require(suspect.team_id, "operator", "patch")
-    for place in suspect.targets:
-        failure_history.allow(tx, suspect.team_id, place, (suspect.package, suspect.version))
+    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=False))
     return _released(tx, suspect, now, target=target_id)
+
+
+def plan_release(tx: Tx, person: Person, key: str, target_id: str) -> list[suspect_release.Change]:
+    """Return what the release of a suspect would change, for one target or without an id for all. Raises NotFound."""
+    suspect = _suspect_on(tx, person, key, target_id) if target_id else _suspect(tx, person, key)
+    return _plan(tx, suspect, for_all=not target_id) if suspect else []
+
+
+def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[suspect_release.Change]:
+    version = (suspect.package, suspect.version)
+    if for_all:
+        return suspect_release.for_all(tx, suspect.team_id, version, suspect.undone_on)
+    return [suspect_release.for_one(tx, place, version) for place in suspect.targets]
 
 
 def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect:

@@ -22,7 +22,7 @@ def undo(
 ) -> None:
     """Bring back what a command has removed or replaced.
 
-    A copy of a schedule, window, notification, team key or account is kept for 30 days; the command prints its id.
+    A schedule, window, notification, suspect, team key or account is kept for 30 days; the command prints its id.
     """
     with accounts(local=local) as calls:
         if not copy:

@@ -25,7 +25,7 @@ def revoke_agent(context: Context, key: str) -> Found:
     context.person.require(agent.team_id, "operator", "enrol")
     if agent.status == "revoked":
         return
-    text = f"The agent {agent.hostname} ({agent.id}) loses its access; its machine must join again to return."
+    text = f"The agent {agent.hostname} ({agent.id}) loses its access; to return, its machine needs 'nanny-ops join'."
     if guests := guests_of(context, agent.team_id, agent.id):
         text += f" Until another agent has the node, nothing patches its {named(guests, 'guest')}."
     yield Loss(code="agent", text=text, names=[agent.hostname, *guests], final=True)

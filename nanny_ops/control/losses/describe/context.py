@@ -9,6 +9,7 @@ from typing import TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.losses.originals import Original
 from nanny_ops.control.settings import Settings
@@ -44,6 +45,11 @@ class Context:
         except ValidationError as error:
             first = error.errors()[0]
             raise ValidationFailed(f"{'.'.join(map(str, first['loc']))}: {first['msg']}.") from None
+
+    def in_team(self, team_id: str) -> list[str]:
+        """Return the words that make a command act in a team; without them it may act in the caller's usual one."""
+        names = team_store.names(self.tx)
+        return ["--team", names[team_id]] if len(names) > 1 else []
 
     def has_flag(self, name: str) -> bool:
         """Return whether the query switches something on."""

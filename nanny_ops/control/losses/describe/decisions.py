@@ -5,7 +5,7 @@ from nanny_ops.control.advisories.store import acceptance_store
 from nanny_ops.control.assistant import supply
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.losses import copies
+from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses.describe.context import Context, Found, command
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
@@ -29,10 +29,13 @@ def release_hold(context: Context, key: str, target_id: str = "") -> Found:
     context.person.require(hold.team_id, "operator", "patch")
     if hold.version:
         text = f"{hold.label} is no longer a suspect for {hold.applies_to}. {hold.reason}"
-        yield Loss(code="suspect", text=text, names=[hold.label], final=True)
+        changes = hold_list.plan_release(context.tx, context.person, key, target_id)
+        yield originals.Suspect(hold.id, hold.team_id, hold.label, changes)
+        yield Loss(code="suspect", text=text, names=[hold.label])
     elif hold.active:
         place = {"guest": hold.guest_id, "host": hold.agent_id, "tag": hold.tag}
-        undo = command("hold", "add", hold.package, reason=hold.reason, expires_at=hold.expires_at, **place)
+        team = context.in_team(hold.team_id)
+        undo = command(*team, "hold", "add", hold.package, reason=hold.reason, expires_at=hold.expires_at, **place)
         text = f"The hold of {hold.label} for {hold.applies_to} ends ({hold.reason})."
         yield Loss(code="hold", text=text, names=[hold.label], asks=False, undo=undo)
 
@@ -60,7 +63,8 @@ def end_acceptance(context: Context, key: str = "") -> Found:
         if row.id == key or (row.cve.upper(), row.target_id) == replaced:
             is_guest = proxmox_store.guest(context.tx, row.target_id, [row.team_id]) is not None
             place = {"guest" if is_guest else "host": row.target_id}
-            undo = command("cve", "accept", row.cve, reason=row.reason, until=stamp(row.until), **place)
+            team = context.in_team(row.team_id)
+            undo = command(*team, "cve", "accept", row.cve, reason=row.reason, until=stamp(row.until), **place)
             text = f"The earlier acceptance of {row.cve} for {row.target_name or 'all targets'} ends ({row.reason})."
             yield Loss(code="acceptance", text=text, names=[row.cve], asks=False, undo=undo)
 
@@ -73,7 +77,7 @@ def remove_supply(context: Context, key: str) -> Found:
     values = {**option.specifications, **option.pricing}
     options = {flag: str(values[name]) for name, flag in SUPPLY_OPTIONS.items() if values.get(name) is not None}
     text = f"The supply option {option.name} is deleted, with its prices."
-    undo = command("supply", "add", option.name, type=option.type, **options)
+    undo = command(*context.in_team(option.team_id), "supply", "add", option.name, type=option.type, **options)
     yield Loss(code="supply", text=text, names=[option.name], asks=False, undo=undo)
 
 

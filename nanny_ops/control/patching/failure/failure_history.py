@@ -254,7 +254,7 @@ def record(
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
     old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
     if verdict.level in PASSED and not old.is_open:
-        _put(tx, status, None)
+        put(tx, status, None)
         return
     new = replace(
         _after(tx, old, patch, verdict, looks),
@@ -266,28 +266,7 @@ def record(
     )
     new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
     # A second verdict on the same patch must not undo a release.
-    _put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
-
-
-def release(tx: Tx, team_id: str, version: Version, undone_on: Place | None = None) -> None:
-    """End the suspicion of a version, or else its hold on the target ``undone_on``; a new failure holds it again.
-
-    Each other target on which an admin has undone the version keeps that hold, but only for itself.
-    """
-    for place in of_team(tx, team_id):
-        if (status := patch_status_store.find(tx, *place)) is None:
-            continue
-        own = of(status) if undone_on else of(status).releasing([version])
-        undone = [one for one in own.undone if (place, one) != (undone_on, version)]
-        here_only = [one for one in undone if one == version or one in own.undone_here_only]
-        _put(tx, status, replace(own, undone=undone, undone_here_only=here_only))
-
-
-def allow(tx: Tx, team_id: str, place: Place, version: Version) -> None:
-    """Let one target install a suspect, which stays held for the others."""
-    status = patch_status_store.find(tx, *place) or Upkeep(*place, team_id)
-    own = of(status)
-    _put(tx, status, replace(own, allowed=[*own.allowed, version]))
+    put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
 
 
 def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
@@ -299,7 +278,7 @@ def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
         if own.damage is not None and old.damage is None:
             loss = replace(own.damage, text=symptom or own.damage.text)
             new = replace(new, loss=loss.adding(old.loss) if old.loss else loss, lost_at=own.broken_at)
-        _put(tx, status, new)
+        put(tx, status, new)
 
 
 def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
@@ -320,7 +299,7 @@ def record_tries(tx: Tx, place: Place, search: Search) -> None:
         # Until a clone has passed, clones may fail without any update.
         guilty = [*earlier, *(one for one in search.found if one in clones.versions and clones.passed)]
         on_clone = [one for one in guilty if (one in own.guilty_on_clone if one in earlier else own.broke_clone)]
-        _put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
+        put(tx, status, replace(own, search=search, guilty=guilty, guilty_on_clone=on_clone))
 
 
 def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now: datetime) -> None:
@@ -328,7 +307,7 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
     if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
         own = of(status)
         own = replace(own, undone_here_only=[one for one in own.undone_here_only if one not in versions])
-        _put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
+        put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
 
 
 def repaired(tx: Tx, place: Place, order_id: str) -> None:
@@ -336,7 +315,7 @@ def repaired(tx: Tx, place: Place, order_id: str) -> None:
     status = patch_status_store.find(tx, *place)
     own = of(status)
     if status is not None and own.damage is not None and own.damage.order_id == order_id:
-        _put(tx, status, replace(own, damage=None))
+        put(tx, status, replace(own, damage=None))
 
 
 def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
@@ -347,7 +326,7 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
         return
     audit.note(tx, "patch.accept_loss", damage.order_id, now, status.team_id, name=own.name, loss=damage.text)
     accepted = sorted(set(own.accused)) if own.damage else own.accepted
-    _put(tx, status, replace(own, damage=None, loss=None, accepted=accepted))
+    put(tx, status, replace(own, damage=None, loss=None, accepted=accepted))
 
 
 def _after(
@@ -462,7 +441,8 @@ def name_of(tx: Tx, order: StoredOrder) -> str:
     return order.spec.name or (agent.hostname if agent else order.target)
 
 
-def _put(tx: Tx, status: Upkeep, history: FailureHistory | None) -> None:
+def put(tx: Tx, status: Upkeep, history: FailureHistory | None) -> None:
+    """Store a history in a patch status; None removes it."""
     body: dict[str, Any] = {name: value for name, value in status.body.items() if name != KEY}
     if history is not None:
         body[KEY] = msgspec.json.decode(msgspec.json.encode(history))

@@ -12,6 +12,7 @@ from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store import inventory_store, patch_status_store, selection_store, snapshot_store
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.guests import succession
+from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.notifications import event_text, rule
 from nanny_ops.control.orders import relocation
 from nanny_ops.control.orders.store import order_store
@@ -70,6 +71,17 @@ class Home(Site):
         self.database.write_now(lambda tx: hold_store.add(tx, hold))
         self.schedule("others", 1, all=True, exclude=Select(vmids=[vmid]))
         self.schedule("own", 2, select=Select(vmids=[vmid]))
+
+    def remove_schedule(self, name):
+        """Remove a schedule, and return the function that undoes that."""
+
+        def remove(tx):
+            original = originals.Schedule.read(tx, schedule_service.visible(tx, PERSON, name).id)
+            schedule_service.remove(tx, PERSON, name, self.now)
+            return copies.keep(tx, original, self.now)
+
+        key = self.database.write_now(remove)
+        return lambda: self.database.write_now(lambda tx: copies.restore(tx, PERSON, key, self.now))
 
     def definition(self, name):
         return self.database.read_now(lambda tx: schedule_store.find(tx, name, [TEAM]))[0].definition
@@ -378,3 +390,26 @@ def test_a_notice_names_a_guest_without_the_vmid_that_two_nodes_share(home, name
     assert f"{name} (104) on solo" in text
     assert "db (104) on pve1" in text
     assert f"guest include {other.guest(104).id if name == 'db' else name};" in text
+
+
+def test_an_undo_gives_a_schedule_its_guest_and_not_the_successor(home):
+    undos = [home.remove_schedule(name) for name in ("own", "others")]
+    home.destroy(104)
+    home.put(104, "blog", 5)
+    home.put(105, "db", 4)
+    home.all_say()
+    for undo in undos:
+        undo()
+    assert (home.word_on(104), home.word_on(105)) == (set(), EVERYTHING)
+    assert home.definition("own").select == Select(vmids=[105])
+
+
+def test_an_undo_follows_a_guest_that_was_renamed(home):
+    home.schedule("with", 3, select=Select(names=["web"]))
+    home.schedule("without", 4, all=True, exclude=Select(names=["web"]))
+    undos = [home.remove_schedule(name) for name in ("with", "without")]
+    home.put(101, "www", 1)
+    home.all_say()
+    for undo in undos:
+        undo()
+    assert (home.takes("with", 101), home.takes("without", 101)) == (True, False)

@@ -1,7 +1,7 @@
 """What the losses say, who is asked, and the way back."""
 
 import io
-from contextlib import suppress
+from contextlib import redirect_stderr, suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -10,12 +10,14 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.cli.node import main as node_main
+from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.window import WindowRequest
 from tests.support.operator_client import PASSWORD, csrf_of, sign_in_as, submit
 from tests.support.ports import free_port
@@ -207,3 +209,18 @@ def test_unregister_names_the_lost_identity(site: Site, tmp_path: Path, monkeypa
     assert node_main.main([*line, "--yes"]) == 0
     assert not identity.exists()
     assert [loss.code for loss in site.named] == ["identity", "identity"]
+
+
+def test_the_printed_command_acts_in_the_team_of_the_loss(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NANNY_TEAM", "")
+    done = site.must("team add shop", "--team shop hold add vim --reason old", "--team shop hold remove vim")
+    monkeypatch.setenv("NANNY_TEAM", "")  # --team has set it for this process
+    site.undo(done)
+    first, second = (row["team_id"] for key, row in site.rows().items() if key[0] == "package_exceptions")
+    assert first == second != TEAM
+
+
+def test_a_script_without_stderr_keeps_its_stdout(capsys: pytest.CaptureFixture[str]) -> None:
+    with redirect_stderr(None), losses.announced([Loss(code="hold", text="The hold ends.")]):
+        pass
+    assert capsys.readouterr().out == ""

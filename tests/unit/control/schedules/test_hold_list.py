@@ -415,3 +415,19 @@ def test_suspects_and_reports_outlive_their_schedule(held: PackagedFleet, fleet:
     assert all(before)
     fleet.delete(f"/api/schedules/{fleet.get('/api/schedules').json()['items'][0]['id']}").raise_for_status()
     assert (suspects(fleet), fleet.get("/api/reports").json()["items"]) == before
+
+
+@pytest.mark.parametrize("for_one", [False, True])
+def test_a_release_can_be_undone_until_the_next_patch(held: PackagedFleet, fleet: TestClient, for_one: bool) -> None:
+    (suspect,) = suspects(fleet)
+    path = f"{HOLDS}/{suspect['id']}" + (f"/targets/{suspect['guest_id']}" if for_one else "")
+    (loss,) = fleet.post("/api/losses", json={"method": "DELETE", "path": path, "keep": True}).json()["losses"]
+    undo = f"/api/saved-copies/{loss['undo'].split()[-1]}/restore"
+    fleet.delete(path).raise_for_status()
+    assert suspects(fleet) == []
+    fleet.post(undo).raise_for_status()
+    assert suspects(fleet) == [suspect]
+    fleet.delete(path).raise_for_status()
+    held.guests["shop"].broken_by.clear()
+    next_night(held)
+    assert (held.pending(), fleet.post(undo).status_code) == ({}, 409)

@@ -10,6 +10,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import hold_admin, updater
 from nanny_ops.control.patching.failure import failure_history, withholding
+from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import kind as rollout_kind
@@ -143,7 +144,9 @@ def test_without_a_known_newest_version_a_rolled_back_application_waits_for_its_
     site.newest = "1.2"
     site.patch(after_failure="continue")
     assert site.started == ["db"]
-    site.sim.database.write_now(lambda tx: failure_history.release(tx, TEAM, ("app:notes", "1.1")))
+    site.sim.database.write_now(
+        lambda tx: suspect_release.make(tx, TEAM, suspect_release.for_all(tx, TEAM, ("app:notes", "1.1")))
+    )
     site.patch(after_failure="continue")
     site.patch(after_failure="continue")
     assert site.runs == {"db": "1.2"}

@@ -1,0 +1,62 @@
+"""The release of a suspect, as changes of failure histories that can be made and taken back."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.errors import Conflict
+
+
+@dataclass(frozen=True)
+class Change:
+    """The history of a target before and after a release."""
+
+    place: Place
+    before: FailureHistory
+    after: FailureHistory
+
+
+def for_all(tx: Tx, team_id: str, version: Version, undone_on: Place | None = None) -> list[Change]:
+    """Plan the end of a version's suspicion, or else of its hold on ``undone_on``; a new failure holds it again.
+
+    Each other target on which an admin has undone the version keeps that hold, but only for itself.
+    """
+    changes = []
+    for place, before in failure_history.of_team(tx, team_id).items():
+        own = before if undone_on else before.releasing([version])
+        undone = [one for one in own.undone if (place, one) != (undone_on, version)]
+        here_only = [one for one in undone if one == version or one in own.undone_here_only]
+        changes.append(Change(place, before, replace(own, undone=undone, undone_here_only=here_only)))
+    return [change for change in changes if change.after != change.before]
+
+
+def for_one(tx: Tx, place: Place, version: Version) -> Change:
+    """Plan that one target may install a suspect, which stays held for the others."""
+    own = failure_history.of(patch_status_store.find(tx, *place))
+    return Change(place, own, replace(own, allowed=[*own.allowed, version]))
+
+
+def make(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:
+    """Store planned changes."""
+    for change in changes:
+        status = patch_status_store.find(tx, *change.place) or Upkeep(*change.place, team_id)
+        failure_history.put(tx, status, change.after)
+
+
+def take_back(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:
+    """Undo changes. Raises Conflict if a history has gone on since, as that knowledge would be lost."""
+    for change in changes:
+        status = patch_status_store.find(tx, *change.place)
+        is_as_left = failure_history.of(status) == change.after
+        if status is None or status.team_id != team_id or not is_as_left:
+            raise Conflict(
+                "A target has changed since this release, as by a patch, another release or an undo. "
+                "'nanny-ops hold list' shows what is held, and 'nanny-ops hold add' holds a package."
+            )
+        failure_history.put(tx, status, change.before)
