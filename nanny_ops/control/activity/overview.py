@@ -21,7 +21,7 @@ from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.guest_state import held, present, seen
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.present import State
-from nanny_ops.control.installation import problems
+from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
@@ -133,7 +133,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         last_day=activity_store.count_by_status(tx, last_day),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
-        installation=problems.find(tx, person.teams, settings, now),
+        installation=installation_problems.find(tx, person.teams, settings, now),
         held=held.find(tx, history.machines, holds, by_id, unpatched),
         halts=halts,
         unpatched=unpatched,
@@ -161,11 +161,11 @@ def _halts(tx: Tx, stopped: list[Rollout], shown: list[State]) -> dict[str, tupl
 def _shown(tx: Tx, active: list[agent_store.Agent], settings: Settings, now: datetime) -> list[Agent]:
     doubled, unread = agent_service.duplicated(tx, active, now), agent_service.unread(tx, active)
     resting = breaker.paused_nodes(tx, [agent.id for agent in active], bounds_of(settings).rest, now)
-    faults = agent_problem.find(tx, active)
+    problems = agent_problem.find(tx, active)
     return [
         replace(
             agent_service.to_response(row, now, doubled.get(row.id), unread.get(row.id, ()), resting.get(row.id)),
-            problems=faults[row.id],
+            problems=problems[row.id],
         )
         for row in active
     ]
