@@ -31,7 +31,8 @@ def deploy(guest: DockerGuest, number: int, name: str, file: str) -> None:
 @old_and_new
 def test_a_stack_keeps_its_variables_and_its_relative_mount_through_two_updates(guest: DockerGuest, node: Node) -> None:
     for name in ("app", "same"):
-        guest.registry.push(f"{name}:latest", STAYS)
+        # The images differ: of one image that is pulled under two names at once, containerd may note only one source.
+        guest.registry.push(f"{name}:latest", f": {name}; {STAYS}")
     app = service("app", "", "volumes: ['./files:/files']", "env_file: ../stack.env", "environment: [WHO=$OWNER]")
     files = {"7/wiki/compose.yml": compose(app, service("same")), "7/stack.env": "OWNER=ann\nTOKEN=secret"}
     start_portainer(guest, **files)
