@@ -14,7 +14,17 @@ _SCRIPT = r"""#!/bin/bash
 set -euo pipefail
 umask 077
 vmid={vmid}
-config=$(pct config $vmid 2>/dev/null) || exit 0
+away="{copies}/.away-$vmid"
+if ! config=$(pct config $vmid 2>/dev/null); then
+    # One mail after a day, since a maintenance moves the container away for some hours.
+    mkdir -p "{copies}"
+    [[ -e $away ]] || touch "$away"
+    [[ $(find "$away" -empty -mmin +1440) ]] || exit 0
+    echo "Container $vmid has left this node, so the backups of nanny-ops are not copied." \
+        "If it has moved, run './run install' on its new node." | tee "$away" >&2
+    exit 1
+fi
+rm -f "$away"
 [[ $config == *'{note}'* && $(pct status $vmid) == *running* ]] || exit 0
 inside() {{ timeout --kill-after=10 1800 pct exec $vmid -- "$@" </dev/null 2>/dev/null; }}
 name=$(inside ls {source} | head -c 1M | grep -aEx '{name}' | sort | tail -n 1) || exit 0
@@ -52,6 +62,7 @@ def newest(node: Host) -> str:
     found = [
         (name, f"{COPIES}/{folder}/{name}")
         for folder in node.files_in(COPIES)
+        if not folder.startswith(".")
         for name in node.files_in(f"{COPIES}/{folder}")
         if re.fullmatch(NAME, name)
     ]

@@ -36,3 +36,10 @@ def test_the_node_keeps_three_copies_of_each_container(tmp_path: Path, monkeypat
     assert b"was not copied" in node.run(backup_copy.JOB).stderr
     copies = sorted(tmp_path.glob("copies/*/*"))
     assert [(file.read_text(), file.stat().st_mode & 0o777) for file in copies] == [(day, 0o600) for day in "1345"]
+
+    (tmp_path / "config").unlink()  # the container has moved
+    assert node.run(backup_copy.JOB).stderr == b""
+    for is_told in (True, False):
+        os.utime(tmp_path / "copies/.away-100", (0, 0))
+        assert (b"has left this node" in node.run(backup_copy.JOB).stderr) == is_told
+    assert Path(backup_copy.newest(node)).read_text() == "5"
