@@ -1,6 +1,7 @@
 """The one item of each machine that needs attention, or whose failure nanny-ops has handled.
 
-Whether it is broken comes from its failure history, as at the gate; all else from its entry in the morning report.
+Whether it is broken, or was rolled back by an admin, comes from its failure history, as at the gate. All else comes
+from its entry in the morning report.
 """
 
 from collections.abc import Iterator
@@ -12,19 +13,22 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import patch_status_store
-from nanny_ops.control.guest_state import entries, repairs
+from nanny_ops.control.guest_state import entries, repairs, undone_fixes
 from nanny_ops.control.guest_state.attempt import Mark
 from nanny_ops.control.guest_state.entries import Told
 from nanny_ops.control.guest_state.history import History
 from nanny_ops.control.guest_state.repairs import NeededRepair
 from nanny_ops.control.guest_state.store import Machine
+from nanny_ops.control.guest_state.undone_fixes import UndoneFixes
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
+from nanny_ops.control.reports.held_back import HOLDS, RELEASE_FIXES
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import verdict_of
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
 
 #: ``warn``: it works, and there is something to do or to check. ``ok``: there is nothing to do.
@@ -62,6 +66,10 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
     for told in entries.read(tx, person, history, holds, now):
         if (told.entry.needs_attention or told.entry.end) and not _is_settled(tx, told):
             found[told.attempt.machine.id] = _of_entry(told)
+    for undone in undone_fixes.find(tx, person.teams, history.machines, holds):
+        other = found.get(undone.machine.id)
+        if other is None or other.tone == "ok":
+            found[undone.machine.id] = _of_undone(undone)
     for repair in repairs.needed(tx, person.teams):
         if machine := history.machines.by_id.get(repair.target_id):
             found[machine.id] = _of_repair(machine, repair, found.get(machine.id))
@@ -129,6 +137,20 @@ def _in_the_past(told: Told, lines: list[str]) -> Iterator[str]:
     yield "The rollback restored it."
     for line in lines:
         yield f"Before the rollback: {line}" if line in symptom else line
+
+
+def _of_undone(undone: UndoneFixes) -> State:
+    machine, versions = undone.machine, undone.versions
+    return State(
+        machine=machine,
+        tone="warn",
+        title=f"{machine.name}: {counted(len(versions), 'security fix')} held back",
+        lines=[wording.line(f"An admin has rolled back {held_versions.describe(versions)}.", wording.LONG_LINE)],
+        advice=f"{RELEASE_FIXES} See 'nanny-ops hold list'.",
+        path=HOLDS,
+        at=undone.at,
+        causes=frozenset([f"undone {undone.at.isoformat()}"]),
+    )
 
 
 def _of_repair(machine: Machine, repair: NeededRepair, told: State | None) -> State:

@@ -30,6 +30,7 @@ HEADING = "Held back"
 #: What follows a halt, in place of the advice to resume.
 GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
 UNTIL_NEWER = "A newer version is installed as soon as there is one."
+RELEASE_FIXES = "Release each security fix that was not the reason for the rollback."
 HOLDS = "/console/holds"
 
 
@@ -218,7 +219,7 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
         release = held_versions.how_to_release(undone, *where)
         lines.append(f"An admin has rolled back {held_versions.describe(undone)}. {release}")
         if any(item.security and (item.name, item.version) in undone for item in held):
-            advice = "Release each security fix that was not the reason for the rollback."
+            advice = RELEASE_FIXES
     if fixes := [item.name for item in held if item.security]:
         lines.append(f"Security fixes among them: {join_names(fixes)}.")
     if guessed and search.has_given_up:

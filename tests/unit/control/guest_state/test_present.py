@@ -45,6 +45,22 @@ def test_a_rollback_is_one_item_in_the_past_until_it_is_seen(sim: PackagedFleet,
     assert len(items(fleet)) == 1
 
 
+@pytest.mark.parametrize("end", ["newer version", "seen"])
+def test_a_security_fix_that_the_admin_has_undone_needs_attention(sim: PackagedFleet, end: str) -> None:
+    sim.publish("cart")
+    sim.order("shop")
+    sim.roll_back("shop")
+    (state,) = overview_of(sim).states
+    assert (state.tone, state.title) == ("warn", "shop: 1 security fix held back")
+    assert "An admin has rolled back libssl 2." in said("status")
+    if end == "seen":
+        said("status --seen shop")
+    else:
+        sim.publish("libssl")
+        sim.order("shop")
+    assert "An admin has rolled back libssl 2." not in said("status")
+
+
 def test_the_list_of_guests_shows_a_rollback_after_a_dry_run(sim: PackagedFleet, console: TestClient) -> None:
     sim.order("shop")
     sim.start(all=False, select={"names": ["shop"]}, policy={"mode": "dry-run"})

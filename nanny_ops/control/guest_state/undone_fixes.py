@@ -1,0 +1,38 @@
+"""The security fixes that an admin's own rollback has undone, and that no patch installs until they are released."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guest_state.attempt import Machines
+from nanny_ops.control.guest_state.store import Machine
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.offered_store import Version
+
+
+@dataclass(frozen=True)
+class UndoneFixes:
+    """Those of one machine; ``at`` is when the rollback was noticed."""
+
+    machine: Machine
+    versions: list[Version]
+    at: datetime
+
+
+def find(tx: Tx, team_ids: Iterable[str], machines: Machines, holds: ChosenHolds) -> Iterator[UndoneFixes]:
+    """Yield those of some teams, without the packages that the admin holds by choice."""
+    for team_id in team_ids:
+        histories = {place: own for place, own in Suspects.of_team(tx, team_id).histories.items() if own.undone}
+        pending = package_store.pending_named(
+            tx, team_id, {name for own in histories.values() for name, _ in own.undone}
+        )
+        for place, own in histories.items():
+            if (machine := machines.by_place.get(place)) is None:
+                continue
+            chosen = holds.by_id[machine.id].security if machine.id in holds.by_id else ()
+            fixes = {(row.name, row.candidate) for row in pending.get(place, []) if row.security}
+            if versions := [one for one in own.undone if one in fixes and one[0] not in chosen]:
+                yield UndoneFixes(machine, versions, own.undone_at)
