@@ -4,7 +4,7 @@ from nanny_ops.control.agents.store import node_claim_store
 from nanny_ops.control.db.database import Tx
 
 #: How a node gets an agent, a new identity or a newer version.
-JOIN = "run 'nanny-ops join', and the line that it prints on the node"
+JOIN = "run 'nanny-ops join', and paste the resulting line on the node"
 
 
 def explain(tx: Tx, scope: str, node: str) -> str:

@@ -26,7 +26,7 @@ def find(settings: Settings, now: datetime) -> Iterator[Problem]:
     if is_ours and _is_due(chain[1], AUTHORITY_NOTICE, now):
         advice = (
             f"On its machine, delete ca.pem and ca-key.pem in {file.parent}, and run {make}. "
-            "Then run 'nanny-ops join', and the line that it prints on each node."
+            "Then run 'nanny-ops join', and paste the resulting line on each node."
         )
         yield _problem("authority_expires", "CA", chain[1], advice, now)
     if _is_due(chain[0], NOTICE, now):
