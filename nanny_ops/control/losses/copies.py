@@ -40,6 +40,10 @@ def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Or
     """Return a copy that a person may restore, with its content. Raises NotFound, Forbidden, Conflict."""
     row = loss_store.get(tx, key, person.teams, now)
     if row is None:
+        if newest := next((one for one in listed(tx, person, now) if one.name == key), None):
+            raise NotFound(
+                f"Give the id of a copy. For the newest of the {newest.kind} {key}, run 'nanny-ops undo {newest.id}'."
+            )
         raise NotFound(f"There is no copy {key[:64]!r}; 'nanny-ops undo' lists those of the last {KEPT_DAYS} days.")
     kind = KINDS[row.kind]
     person.require(row.team_id, kind.role, "patch" if kind.role == "operator" else "admin")

@@ -17,14 +17,17 @@ from nanny_ops.control.guests import named_guests
 from nanny_ops.control.guests.named_guests import NamedGuests
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.schedules import conflict, own_window, schedule_service
 from nanny_ops.control.schedules.store import schedule_store
+from nanny_ops.control.windows import rhythm, window_service
 from nanny_ops.control.windows import store as window_store
-from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.errors import Conflict, Forbidden
+from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.schedule import ScheduleRequest
+from nanny_ops.protocol.text import duration
 
 
 @dataclass(frozen=True)
@@ -47,6 +50,11 @@ class Original(ABC):
     @abstractmethod
     def restore(self, tx: Tx, person: Person, now: datetime) -> None:
         """Make the object as it was. Raises Conflict, Forbidden."""
+
+    def settings(self, tx: Tx, now: datetime) -> dict[str, str]:
+        """Return the words for its settings by label, without secrets, to say what a restore changes."""
+        del tx, now
+        return {}
 
 
 @dataclass(frozen=True)
@@ -77,6 +85,19 @@ class Window(Original):
         window_store.add(tx, self.row)
         window_store.put_calendars(tx, self.id, self.calendars)
         window_service.WINDOWS.log(tx, self.row, "create", "created", now)
+
+    def settings(self, tx: Tx, now: datetime) -> dict[str, str]:
+        """Return its time and its blackouts."""
+        del tx
+        window = self.row.definition
+        dates = [f"{one.start} to {one.end}" if one.end else one.start for one in window.blackouts.dates]
+        return {
+            "time": rhythm.of(window, now).words,
+            "time zone": window.time_zone,
+            "length": duration.describe(window.duration_seconds) if window.duration_seconds else "",
+            "blackouts": ", ".join(dates),
+            "holidays": ", ".join(window.blackouts.holidays),
+        }
 
 
 @dataclass(frozen=True)
@@ -118,11 +139,17 @@ class Schedule(Original):
             drafted = replace(drafted, id=self.id, paused_until=self.paused_until, skip_at=skip_at)
             schedule_service.add(tx, drafted, now, sets_time=True)
             return
-        users = [row.id for row in schedule_store.filter_by(tx, window_id=self.window.id)]
-        night = None
-        if users == [self.id] and own_window.is_own(self.window.row.definition):
-            night = Occurrences(self.window.row.definition, self.window.calendars)
+        night = Occurrences(self.window.row.definition, self.window.calendars) if self._owns_window(tx) else None
         schedule_service.change(tx, person, self.id, request, now, night=night)
+
+    def settings(self, tx: Tx, now: datetime) -> dict[str, str]:
+        """Return its definition, with the window that it would have after a restore."""
+        shared = None if self._owns_window(tx) else Window.read(tx, self.window.id)
+        return {"name": self.name, **(shared or self.window).settings(tx, now), **schedule_words.settings(self.request)}
+
+    def _owns_window(self, tx: Tx) -> bool:
+        users = [row.id for row in schedule_store.filter_by(tx, window_id=self.window.id)]
+        return users == [self.id] and own_window.is_own(self.window.row.definition)
 
 
 @dataclass(frozen=True)
@@ -155,6 +182,17 @@ class Notification(Original):
             raise Conflict(f"There is another notification '{self.name}' now; remove it first.")
         else:
             notification_store.add(tx, replace(self.row, last_seq=event_store.last_seq(tx)))
+
+    def settings(self, tx: Tx, now: datetime) -> dict[str, str]:
+        """Return who gets which messages."""
+        del now
+        mail = notification_target.account_of(tx, self.row)
+        return {
+            "to": mail.recipients if mail else self.row.address,
+            "rules": ", ".join("report" if rule == "digest" else rule for rule in self.row.rules),
+            "events": ", ".join(self.row.events) or "all",
+            "enabled": "yes" if self.row.enabled else "no",
+        }
 
 
 @dataclass(frozen=True)

@@ -70,7 +70,8 @@ def has_flag(request: LossRequest, name: str) -> bool:
 
 def lines(losses: Sequence[Loss]) -> list[str]:
     """Return a line for each loss, and then for each way back."""
-    told = [f"{loss.text} This cannot be undone." if loss.final else loss.text for loss in losses]
+    final = "The undo below does not cover this." if any(loss.undo for loss in losses) else "This cannot be undone."
+    told = [f"{loss.text} {final}" if loss.final else loss.text for loss in losses]
     return [*told, *dict.fromkeys(f"To undo: {loss.undo}" for loss in losses if loss.undo)]
 
 

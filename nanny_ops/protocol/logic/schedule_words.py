@@ -116,6 +116,11 @@ def differences(old: Schedule, new: Schedule) -> list[str]:
     """Return a sentence for each setting that has changed, such as ``Reboot: never (was: always).``."""
     before = {"name": old.name, "time": time(old), **settings(old)}
     after = {"name": new.name, "time": time(new), **settings(new)}
+    return changed_settings(before, after)
+
+
+def changed_settings(before: Mapping[str, str], after: Mapping[str, str]) -> list[str]:
+    """Return a sentence for each label whose words differ; both have the same labels."""
     return [
         f"{label.capitalize()}: {_difference(before[label], words)}."
         for label, words in after.items()

@@ -172,6 +172,10 @@ class NounCommand(TyperCommand):
                 param.opts = list(YES)
         super().__init__(name, params=params, **given)
 
+    def collect_usage_pieces(self, ctx: Any) -> list[str]:
+        """Return the parts of the usage line; typer brackets an optional argument even if its name has brackets."""
+        return [piece.replace("[[", "[").replace("]]", "]") for piece in super().collect_usage_pieces(ctx)]
+
     def get_params(self, ctx: Any) -> list[Any]:
         """Return all options, plus one for the full help if the command has groups of options."""
         params = super().get_params(ctx)

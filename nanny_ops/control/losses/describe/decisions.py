@@ -9,6 +9,7 @@ from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses.describe.context import Context, Found, command
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import counted
@@ -28,7 +29,7 @@ def release_hold(context: Context, key: str, target_id: str = "") -> Found:
     hold = hold_list.get(context.tx, context.person, key, context.now, target_id)
     context.person.require(hold.team_id, "operator", "patch")
     if hold.version:
-        text = f"{hold.label} is no longer a suspect for {hold.applies_to}. {hold.reason}"
+        text = f"The next patch of {hold.applies_to} may install {hold.label}. {hold.reason}"
         changes = hold_list.plan_release(context.tx, context.person, key, target_id)
         yield originals.Suspect(hold.id, hold.team_id, hold.label, changes)
         yield Loss(code="suspect", text=text, names=[hold.label])
@@ -101,5 +102,7 @@ def undo(context: Context, key: str) -> Found:
     present = saved.read(context.tx, saved.id)
     if present is not None and present != saved:
         yield present
-        text = f"The {present.kind} {present.name} loses all changes since that copy."
+        before, after = (one.settings(context.tx, context.now) for one in (present, saved))
+        changes = schedule_words.changed_settings(before, after)
+        text = " ".join([f"The copy replaces the present {present.kind} {present.name}.", *changes])
         yield Loss(code="settings", text=text, names=[present.name], asks=False)

@@ -31,7 +31,7 @@ def remove_snapshots(context: Context) -> Found:
     orders = prune.place(context.tx, context.person, request, limits, context.now)[0].orders
     if names := [f"{order.guest}: {name}" for order in orders for name in order.snapshots]:
         guests = named([order.guest for order in orders], "guest")
-        text = f"{counted(len(names), 'snapshot is', 'snapshots are')} deleted, and so the way back of {guests}."
+        text = f"This deletes {counted(len(names), 'snapshot')} of {guests}."
         yield Loss(code="snapshots", text=text, names=names, final=True)
 
 

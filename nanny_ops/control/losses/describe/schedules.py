@@ -30,7 +30,7 @@ def remove(context: Context, key: str) -> Found:
     text = f"The schedule {row.name}, {schedule_words.time(old)}, is deleted; its reports and the held suspects stay."
     yield Loss(code="schedule", text=text, names=[row.name])
     yield from _targets(covered)
-    yield from _exclusions(excluded, list(old.policy.exclude))
+    yield from _exclusions(excluded, list(old.policy.exclude), "is deleted with it")
     if (own := own_window.find(tx, row)) and len(schedule_store.filter_by(tx, window_id=own.id)) == 1:
         yield from _blackouts(own.definition.blackouts, Blackouts())
     if order := work.unfinished(tx, row):
@@ -108,10 +108,10 @@ def _targets(names: list[str]) -> Found:
         yield Loss(code="targets", text=f"It no longer covers {named(names, 'target')}.", names=names)
 
 
-def _exclusions(targets: list[str], packages: list[str]) -> Found:
+def _exclusions(targets: list[str], packages: list[str], fate: str = "ends") -> Found:
     for names, noun in ((targets, "target"), (packages, "package")):
         if names:
-            yield Loss(code=f"excluded_{noun}s", text=f"Its exclusion of {named(names, noun)} ends.", names=names)
+            yield Loss(code=f"excluded_{noun}s", text=f"Its exclusion of {named(names, noun)} {fate}.", names=names)
 
 
 def _blackouts(old: Blackouts, new: Blackouts) -> Found:

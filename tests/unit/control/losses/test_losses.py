@@ -17,6 +17,7 @@ from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.window import WindowRequest
 from tests.support.operator_client import PASSWORD, csrf_of, sign_in_as, submit
@@ -95,6 +96,35 @@ def test_the_printed_command_makes_the_same_again(site: Site, made: str, ended: 
     first = site.must(made, ended)
     site.undo(first)
     assert site.must(ended).stderr == first.stderr
+
+
+@pytest.mark.parametrize(
+    ("line", "change"),
+    [
+        ("schedule change week 03:00", "Time: every Saturday at 02:00 (was: every day at 03:00)."),
+        ("schedule change week --reboot never", "Reboot: if the updates require it (was: never)."),
+        ("window change week --clear-blackouts", "Blackouts: 2031-01-01 (was: not set)."),
+        (f"notification change me {MAIL} b@example.com", "To: a@example.com (was: b@example.com)."),
+    ],
+)
+def test_an_undo_says_what_it_changes(site: Site, line: str, change: str) -> None:
+    site.undo(site.must(*WEEK, ME, line))
+    assert site.named[0].text.partition(". ")[2] == change
+
+
+def test_an_undo_by_name_is_told_the_id(site: Site) -> None:
+    site.must(ME, "notification remove me")
+    command = site.named[0].undo
+    refused = site.run("undo me")
+    assert command in f"{refused.output} {refused.exception}"
+    assert "[OPTIONS] [COPY]\n" in site.must("undo --help").stdout
+
+
+def test_a_final_loss_does_not_deny_the_undo_of_the_others() -> None:
+    final = Loss(code="messages", text="Its log is deleted.", final=True)
+    other = Loss(code="notification", text="It is deleted.", undo="nanny-ops undo 1")
+    assert losing_acts.lines([final]) == ["Its log is deleted. This cannot be undone."]
+    assert losing_acts.lines([other, final])[1] == "Its log is deleted. The undo below does not cover this."
 
 
 def test_an_undo_can_be_undone(site: Site) -> None:
