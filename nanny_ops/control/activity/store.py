@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from sqlalchemy import ColumnElement, and_, func, or_, select
+from sqlalchemy import ColumnElement, and_, case, func, or_, select
 
 from nanny_ops.control.db.columns import as_number
 from nanny_ops.control.db.database import Tx
@@ -84,7 +84,8 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
         operations.c.status.in_(STATUSES["failed"]), operations.c.finished_at >= since
     )
     failed = failed.where(operations.c.verdict["level"].as_string().is_distinct_from("skipped"))  # an appliance
-    chosen = operations.c.id.in_(failed.correlate(None)) & wanted.where() & ~repeated & ~_is_told_by_its_orders()
+    is_wanted = case((wanted.where(), 1)) == 1  # an expression has no index, so the search begins at the few failures
+    chosen = operations.c.id.in_(failed.correlate(None)) & is_wanted & ~repeated & ~_is_told_by_its_orders()
     chosen &= ~_is_no_failure() & ~_has_later_attempt() & ~_is_told_by_a_state()
     rows = tx.connection.execute(
         select(operations).where(chosen).order_by(operations.c.finished_at.desc()).limit(limit)

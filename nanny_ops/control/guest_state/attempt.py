@@ -98,6 +98,8 @@ def of_patches(
 
 def last(tx: Tx, machines: Machines, patches: Sequence[Patch]) -> dict[str, Attempt]:
     """Return the newest attempt among some patches, by the id of its machine."""
+    oldest_first = sorted(patches, key=lambda patch: patch.created_at)
+    patches = list({(patch.agent_id, patch.target, patch.guest_id): patch for patch in oldest_first}.values())
     rollout_ids = store.rollouts_among(tx, {patch.parent_id for patch in patches if patch.parent_id})
     irregular = store.irregular(tx, rollout_ids, warnings=True)
     return {one.machine.id: one for one in of_patches(machines, patches, rollout_ids, irregular)}

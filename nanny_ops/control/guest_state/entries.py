@@ -81,7 +81,8 @@ def _work(tx: Tx, person: Person, team_id: str, key: str, attempts: Sequence[Att
         orders = report_store.single_orders(tx, [one.order_id for one in attempts])
         return Subject("", team_id, "", attempts[0].at), orders
     places = {one.machine.place for one in attempts}
-    children = report_store.children(tx, team_id, subject.parent_id, None)
+    targets = {one.machine.target if one.machine.vmid else "host" for one in attempts}
+    children = report_store.children_on(tx, subject.parent_id, targets)
     subject = replace(subject, only=frozenset(target for _, target in places))
     return subject, [child for child in children if child.place in places]
 

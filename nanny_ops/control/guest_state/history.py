@@ -5,15 +5,16 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import date, datetime, time, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import left_alone, selection
+from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.guest_state import attempt, store
 from nanny_ops.control.guest_state.attempt import Attempt, Machines, Mark
 from nanny_ops.control.guest_state.store import Machine, Rollout
 from nanny_ops.control.reports import results, wording
-from nanny_ops.control.schedules.conflict import Targets
+from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.verdict import PASSED
 
 WEEKS = 12
 #: The states of a run that has placed no order.
@@ -25,7 +26,7 @@ class History:
 
     def __init__(self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> None:
         """Read it."""
-        self.teams, self.machines = teams, Machines(tx, teams)
+        self.teams, self.machines, self._now = teams, Machines(tx, teams), now
         self._schedules = {one.id: one for team_id in teams for one in schedule_store.filter_by(tx, team_id=team_id)}
         self._zones = {team_id: wording.zone_of(tx, team_id) for team_id in teams}
         self._zones |= {key: wording.zone_of(tx, one.team_id, one.window_id) for key, one in self._schedules.items()}
@@ -44,19 +45,21 @@ class History:
             if run.state not in NOT_RUN:
                 self._runs_of[run.order_id].append(run)
         self._irregular = store.irregular(tx, self._rollouts, warnings=False)
-        #: The attempts without an order. The ``parent_id`` of a run that has not taken place is the id of that run.
-        self.omitted = [*self._not_reached(), *self._not_planned(), *self._not_run(tx, now)]
+        #: The attempts of rollouts that have no order.
+        self.omitted = [*self._not_reached(), *self._not_planned()]
         decisive = {key for target in self._irregular if (key := target.orders.get("patch"))}
-        failed = self._attempts(store.failed_patches(tx, teams, self.since, decisive))
+        patches = store.last_and_failed_patches(tx, teams, self.since, decisive)
+        failed = self._attempts([patch for patch in patches if patch.level not in PASSED or patch.id in decisive])
+        #: Without the runs that have not taken place, which tell no machine from another.
         self.troubles = [one for one in (*failed, *self.omitted) if one.mark.is_trouble]
         #: The last patch of each machine that has had one.
-        self.last = attempt.last(tx, self.machines, store.last_patches(tx, teams, self.since))
+        self.last = attempt.last(tx, self.machines, patches)
 
     def of(self, tx: Tx, some: Sequence[Machine]) -> list[Attempt]:
         """Return all attempts on a few machines."""
         ids = {machine.id for machine in some}
         patched = self._attempts(store.patches_of(tx, some, self.since))
-        return [one for one in (*patched, *self.omitted) if one.machine.id in ids]
+        return [one for one in (*patched, *self.omitted, *self._not_run(tx, some)) if one.machine.id in ids]
 
     def run_of(self, one: Attempt) -> Run | None:
         """Return the run of an attempt; an order that an agent held has no parent, and is found by its time."""
@@ -111,13 +114,18 @@ class History:
                         if one.known_since <= run.end_at and (len(alike) == 1 or one.node == item["node"]):
                             yield Attempt(one, run.start_at, mark, parent_id=rollout.id)
 
-    def _not_run(self, tx: Tx, now: datetime) -> Iterator[Attempt]:
-        """Yield the machines of the runs that had no plan, by what their schedules select today."""
+    def _not_run(self, tx: Tx, some: Sequence[Machine]) -> Iterator[Attempt]:
+        """Yield the attempts of runs that had no plan, by what their schedules select today; the run is the parent."""
+        places, now = {machine.place for machine in some}, self._now
         for schedule in self._schedules.values():
             runs = [run for run in self.runs if run.schedule_id == schedule.id and run.state in NOT_RUN]
             if not runs:
                 continue
-            chosen = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.definition))
+            chosen = [
+                one
+                for one in schedule_forecast.targets(tx, schedule.team_id, schedule.definition)
+                if one.place in places
+            ]
             guests = [one.guest for one in chosen if one.guest]
             idle = {guest.id for guest in guests if guest.status == "stopped"}
             idle.update(left_alone.excluded(tx, self.teams, now), left_alone.of_guests(tx, [one.id for one in guests]))

@@ -35,11 +35,16 @@ class Nights:
     #: The marks that occur, the best first.
     marks: list[Mark]
 
+    def headings(self) -> list[date]:
+        """Return the first night of each week; an empty week takes the weekday of the newest, so the steps are even."""
+        offset = next((days[0] - start for start, days in reversed(self.weeks.items()) if days), timedelta())
+        return [days[0] if days else start + offset for start, days in self.weeks.items()]
+
 
 def in_order(history: History, first: Sequence[str]) -> list[Machine]:
     """Return all guests and the hosts that get patches: the ids ``first``, then those with the worst nights."""
     worst: dict[str, tuple[int, float]] = {}
-    for one in _own_troubles(history):
+    for one in history.troubles:
         key = one.mark.rank, -one.at.timestamp()
         worst[one.machine.id] = min(key, worst.get(one.machine.id, key))
     places = {key: place for place, key in enumerate(first)}
@@ -50,12 +55,6 @@ def in_order(history: History, first: Sequence[str]) -> list[Machine]:
 
     machines = history.machines.by_id.values()
     return sorted((one for one in machines if one.vmid or one.id in history.last or one.id in worst), key=rank)
-
-
-def _own_troubles(history: History) -> list[Attempt]:
-    """Return the troubles without those of a missed run, which tell no machine from another."""
-    runs = {run.id for run in history.runs}
-    return [one for one in history.troubles if one.parent_id not in runs]
 
 
 def table(tx: Tx, history: History, machines: Sequence[Machine]) -> Nights:
@@ -94,7 +93,7 @@ def in_words(history: History) -> str:
     lost = {run.id for run in runs if run.state in NOT_RUN}
     parts = [counted(len(runs), "run") + (f", {len(lost)} of them missed" if lost else "")] if runs else []
     names = defaultdict[Mark, dict[str, str]](dict)
-    for one in _own_troubles(history):
+    for one in history.troubles:
         names[one.mark][one.machine.id] = one.machine.name
     parts += [f"{mark}: {first_of(sorted(names[mark].values()), NAMED)}" for mark in Mark if mark in names]
     if parts and history.kept_days:

@@ -133,11 +133,14 @@ def _read(tx: Tx, query: Select[Any]) -> list[Patch]:
     return list(map(Patch._make, tx.connection.execute(query)))
 
 
-def _last(query: Select[Any]) -> Select[Any]:
+def _last(query: Select[Any], *, with_failed: bool = False) -> Select[Any]:
     same = list(operations.c["agent_id", "target", "guest_id"])
     age = func.row_number().over(partition_by=same, order_by=operations.c.created_at.desc())
-    ranked = query.with_only_columns(operations.c.id, age.label("age")).subquery()
-    return _patches(operations.c.id.in_(select(ranked.c.id).where(ranked.c.age == 1)))
+    ranked = query.with_only_columns(operations.c.id, _LEVEL.label("level"), age.label("age")).subquery()
+    chosen = ranked.c.age == 1
+    if with_failed:
+        chosen |= ranked.c.level.not_in(PASSED)
+    return _patches(operations.c.id.in_(select(ranked.c.id).where(chosen)))
 
 
 def patches_of(tx: Tx, some: Collection[Machine], since: datetime) -> list[Patch]:
@@ -150,16 +153,13 @@ def last_patches_of(tx: Tx, some: Collection[Machine]) -> list[Patch]:
     return _read(tx, _last(_patches(_of(some))))
 
 
-def last_patches(tx: Tx, teams: Collection[str], since: datetime) -> list[Patch]:
-    """Return the last patch of each target on each node."""
-    return _read(tx, _last(_patches(operations.c.team_id.in_(teams), operations.c.created_at >= since)))
+def last_and_failed_patches(tx: Tx, teams: Collection[str], since: datetime, also: Collection[str]) -> list[Patch]:
+    """Return the last patch of each target on each node, those that have not passed, and ``also`` some by their ids.
 
-
-def failed_patches(tx: Tx, teams: Collection[str], since: datetime, also: Collection[str]) -> list[Patch]:
-    """Return the patches that have not passed, and ``also`` those with some ids."""
-    found = _read(
-        tx, _patches(operations.c.team_id.in_(teams), operations.c.created_at >= since, _LEVEL.not_in(PASSED))
-    )
+    One query finds both kinds, since it has to visit each patch of the period.
+    """
+    recent = _patches(operations.c.team_id.in_(teams), operations.c.created_at >= since)
+    found = _read(tx, _last(recent, with_failed=True))
     for some in chunks(sorted(set(also) - {patch.id for patch in found})):
         found += _read(tx, _patches(operations.c.id.in_(some), operations.c.created_at >= since))
     return found

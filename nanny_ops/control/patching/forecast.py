@@ -84,6 +84,8 @@ class Work:
     holds_back: bool = False
     #: Whether to name the snapshots that a count removes before their time.
     names_lost_snapshots: bool = True
+    #: Whether to say that hosts go without the protection that guests get.
+    names_unprotected_hosts: bool = True
 
 
 @dataclass(frozen=True)
@@ -226,7 +228,7 @@ class Forecast:
         if terms.protect == "none":
             return Shield(remarks=remarks)
         if summary is None:
-            return Shield(gap="A host has no snapshot or backup.")
+            return Shield(gap="A host has no snapshot or backup." if self._work.names_unprotected_hosts else "")
         storages, falls_back = self._storages_of(summary.scope).get(machine.node, {}), supports(agent, BACKUP_FALLBACK)
         setting = GuestSetting(
             summary.vmid, guest.body if guest else {}, storages, token, falls_back, self._bind_snapshots(agent)

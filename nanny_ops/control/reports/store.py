@@ -96,6 +96,12 @@ def children(tx: Tx, team_id: str, parent_id: str, run: Run | None) -> list[Chil
     return _orders(tx, operations.c.team_id == team_id, _belongs(tx, parent_id, run))
 
 
+def children_on(tx: Tx, parent_id: str, targets: Collection[str]) -> list[Child]:
+    """Return the orders of a parent for some targets, those of each target oldest first."""
+    own = operations.c.parent_id == parent_id
+    return [order for some in chunks(sorted(targets)) for order in _orders(tx, own, operations.c.target.in_(some))]
+
+
 def single_orders(tx: Tx, order_ids: Collection[str]) -> list[Child]:
     """Return some orders in the same form."""
     return [order for some in chunks(sorted(order_ids)) for order in _orders(tx, operations.c.id.in_(some))]

@@ -29,8 +29,7 @@ def of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> list[str]:
 
 def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[datetime], now: datetime) -> list[str]:
     """Return the warnings of a definition whose window opens at these times."""
-    fleet = tx.found(("schedule targets", team_id), lambda: Targets(selection.all_candidates(tx, team_id)))
-    selected = list(fleet.of(request))
+    selected = targets(tx, team_id, request)
     if not selected:
         return [NO_TARGET]
     selected = [target for target in selected if not left_alone.exclusion_of(target.guest, now)]
@@ -38,9 +37,16 @@ def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[
     if request.reboot != "never":
         kinds.append("reboot")
     work = Work(request.policy, [max(start, now) for start in starts], kinds, request.offline, request.continues)
-    # The overview shows these warnings, and a count removes a snapshot each night; the plan of a run names it.
-    work = replace(work, names_lost_snapshots=False)
+    # The overview shows these warnings. A count removes a snapshot each night, and no host ever has one.
+    # The plan of a run names both.
+    work = replace(work, names_lost_snapshots=False, names_unprotected_hosts=False)
     return Forecast(tx, team_id, work, _in_use(selected, request), now).warnings(refusals=True)
+
+
+def targets(tx: Tx, team_id: str, request: ScheduleRequest) -> list[Candidate]:
+    """Return the targets that a definition selects today; a transaction reads the fleet once."""
+    fleet = tx.found(("schedule targets", team_id), lambda: Targets(selection.all_candidates(tx, team_id)))
+    return list(fleet.of(request))
 
 
 def _in_use(selected: Sequence[Candidate], request: ScheduleRequest) -> list[Candidate]:

@@ -206,10 +206,11 @@ def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
 
 def waiting_for_repair(tx: Tx, team_id: str) -> list[StoredOrder]:
     """Return a team's running orders that have reported a wait for a repair, oldest first."""
-    chosen = (operations.c.team_id == team_id) & (operations.c.status == Status.RUNNING)
+    chosen = operations.c.status == Status.RUNNING
     chosen &= operations.c.request[("repair_wait", "until")].as_string().is_not(None)
     rows = tx.connection.execute(select(operations).where(chosen).order_by(operations.c.created_at, operations.c.id))
-    return [StoredOrder(**row._mapping) for row in rows]
+    # With the team in the query, SQLite may visit all its orders.
+    return [StoredOrder(**row._mapping) for row in rows if row.team_id == team_id]
 
 
 def by_request_key(tx: Tx, key: str, since: datetime) -> StoredOrder | None:

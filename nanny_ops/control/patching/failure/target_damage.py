@@ -33,6 +33,8 @@ class Damage:
     #: The names of the admin's own probes that have failed, and then all of theirs that a dry run can repeat.
     failed_probes: list[str] = field(default_factory=list)
     own_probes: list[Probe] = field(default_factory=list)
+    #: Whether the health check has come to no result, so that a patch without one cannot end the doubt.
+    is_health_unknown: bool = False
 
     @classmethod
     def of(
@@ -56,6 +58,7 @@ class Damage:
             abilities=abilities if all(change.name in abilities or _is_probed(change) for change in lost) else {},
             failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
             own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
+            is_health_unknown=any(report.watch and report.watch.result == "unknown" for report in reports),
         )
 
     @property
@@ -74,6 +77,7 @@ class Damage:
             abilities=_merged([self.abilities, later.abilities]) if are_complete else {},
             failed_probes=sorted({*self.failed_probes, *later.failed_probes}),
             own_probes=[*self.own_probes, *(probe for probe in later.own_probes if probe not in self.own_probes)],
+            is_health_unknown=self.is_health_unknown or later.is_health_unknown,
         )
 
     def describe(self, broken_at: datetime) -> str:
@@ -96,6 +100,8 @@ class Damage:
         Passing alone shows nothing, since a patch compares its target with the broken state in which it found that.
         """
         seen = set(patch.boot_services)
+        if self.is_health_unknown and not (patch.watch or seen):
+            return False
         if self.has_abilities_back(patch):
             seen.update(self.abilities)
         elif self.needs_comparison:

@@ -29,10 +29,10 @@ def test_failure_is_listed_until_the_same_work_succeeds(database: Database, now:
 
 
 def test_unknown_health_is_listed_until_a_later_patch_has_passed_the_check(night: ScheduledFleet) -> None:
-    def doubtful_after(watch: Watch) -> int:
+    def doubtful_after(watch: Watch | None) -> int:
         night.machines["web1"].reported = {"watch": watch}
         night.start(all=False, select={"names": ["web1"]})
         night.run(600)
         return len(night.database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), night.now)).broken)
 
-    assert [*map(doubtful_after, (Watch(result="unknown"), Watch(result="healthy")))] == [1, 0]
+    assert [*map(doubtful_after, (Watch(result="unknown"), None, Watch(result="healthy")))] == [1, 1, 0]
