@@ -19,7 +19,7 @@ from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.guest_state import held, present, seen
-from nanny_ops.control.guest_state.history import History
+from nanny_ops.control.guest_state.history import NOT_RUN, History
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
@@ -32,6 +32,7 @@ from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import cover as schedule_cover
+from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
@@ -87,6 +88,8 @@ class Overview:
     halts: dict[str, tuple[Rollout, bool]]
     #: The ids of the guests that the admin has excluded, or has left out of their schedules.
     unpatched: set[str]
+    #: The ids of the machines that a schedule is to give their security updates within a week.
+    due_soon: set[str]
 
     @property
     def broken(self) -> list[State]:
@@ -114,6 +117,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     states = sorted(by_id.values(), key=lambda state: state.rank)
     unseen = [state for state in states if not seen.is_seen(tx, state)]
     halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
+    is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -137,7 +141,20 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         held=held.find(tx, history.machines, holds, by_id, unpatched),
         halts=halts,
         unpatched=unpatched,
+        due_soon=set() if is_halted else _due_soon(tx, schedules, history, now) - unpatched,
     )
+
+
+def _due_soon(tx: Tx, schedules: list[Schedule], history: History, now: datetime) -> set[str]:
+    """Leave out a schedule that chooses among the packages, or whose last run has not taken place."""
+    places = set()
+    for schedule in schedules:
+        policy, last = schedule.policy, schedule.last_run
+        if policy.mode != "apply" or policy.only or policy.exclude or policy.cves or (last and last.state in NOT_RUN):
+            continue
+        if schedule.next and schedule.next.start <= stamp(now + timedelta(weeks=1)):
+            places |= {target.place for target in schedule_forecast.targets(tx, schedule.team_id, schedule)}
+    return {one.id for one in history.machines.by_id.values() if one.place in places and not one.is_stopped}
 
 
 def _waits(tx: Tx, person: Person) -> list[tuple[NamedOrder, RepairWait]]:

@@ -105,7 +105,8 @@ def _of_entry(told: Told) -> State:
         or (attempt.mark == Mark.FAILED and item.tone == "bad")
     ):
         tone = "bad"
-    lines = list(_in_the_past(told, item.lines)) if is_undone and not entry.end else item.lines
+    is_restored = is_undone and not (entry.needs_repair or verdict.reason("loss_stays"))
+    lines = list(_in_the_past(told, item.lines)) if is_restored and not entry.end else item.lines
     if attempt.machine.is_stopped and is_undone:
         lines = ["It is stopped now.", f"After its patch: {lines[0]}", *lines[1:]]
     status = item.status

@@ -20,15 +20,20 @@ class Problem:
     subject: str = ""
     tone: Tone
     title: str
-    #: The cause, and the command that mends it.
-    detail: str
-    #: Whether ``detail`` quotes no agent or server, so that the console may make buttons of its commands.
-    is_own_text: bool = False
+    #: It may quote an agent or a server.
+    cause: str = ""
+    #: It quotes neither, so the console makes buttons of its commands.
+    advice: str = ""
     #: A page of the console.
     path: str = "/console"
     since: datetime | str | None = None
     #: How long it must last to be announced; None if it needs no message, or has an event of its own.
     announce_after: timedelta | None = AT_ONCE
+
+    @property
+    def detail(self) -> str:
+        """Return the cause and the advice."""
+        return f"{self.cause} {self.advice}".strip()
 
     @property
     def key(self) -> str:

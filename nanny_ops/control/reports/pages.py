@@ -15,6 +15,7 @@ from nanny_ops.control.reports import results
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.reports.ends import after_tries
+from nanny_ops.control.reports.report import ATTENTION
 from nanny_ops.control.reports.target_item import verdict_of
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.report import TONE_OF, last_night
@@ -57,7 +58,9 @@ async def _show(visit: AsVisit, paging: Paging, report_id: str, *, full: bool) -
     found = await visit.control.database.read(
         lambda tx: {item.id: _result(tx, visit, item.id) for item in listed.items}
     )
-    tone = TONE_OF[report.severity]
+    # For programs, a night with tries or with work left is a warning even if it leaves nothing to do.
+    needs_attention = any(section.heading == ATTENTION for section in report.in_brief())
+    tone = "ok" if report.severity == "warning" and not needs_attention else TONE_OF[report.severity]
     return visit.render("report.html", listed=listed, results=found, report=report, sections=sections, tone=tone)
 
 

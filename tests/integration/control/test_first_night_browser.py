@@ -71,7 +71,7 @@ def test_first_schedule_can_be_set_up_and_changed_in_the_browser(plane: Server, 
         change_the_window(page)
         change_holds(page)
     page.goto("/console")
-    expect(step).to_contain_text("Say where the report goes")
+    expect(page.locator("#attention")).to_contain_text("Reports and alerts are not sent")
     assert "The hold of nginx for the tag t6 ends" in asked[-1]
 
 

@@ -1,7 +1,7 @@
 """The list "Needs attention" of the overview: what is broken, then what may break, then what is unknown."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
@@ -14,6 +14,7 @@ from nanny_ops.control.console.navigation import node_url
 from nanny_ops.control.findings.finding_service import by_kind
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
+from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.task import BACKUPS
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.protocol.agents.agent import Agent
@@ -44,8 +45,8 @@ class Item:
     state: State | None = None
     #: The number of items for which it stands.
     count: int = 1
-    #: Whether ``detail`` quotes nobody, so that its commands may become buttons.
-    is_own_text: bool = False
+    #: It follows ``detail`` and quotes nobody, so its commands may become buttons.
+    advice: str = ""
 
 
 class GuestCounts:
@@ -138,7 +139,7 @@ def _installation(fleet: Overview) -> Iterator[Item]:
     for code in dict.fromkeys(problem.code for problem in fleet.installation):
         alike = [problem for problem in fleet.installation if problem.code == code]
         for one in alike[:FIRST_FEW]:
-            yield Item(one.tone, one.path, short(one.title, 160), one.detail, one.since, is_own_text=one.is_own_text)
+            yield Item(one.tone, one.path, short(one.title, 160), one.cause, one.since, advice=one.advice)
         if others := alike[FIRST_FEW:]:
             titles = first_of([short(one.title, 160) for one in others], FIRST_FEW)
             yield Item(others[0].tone, others[0].path, f"More of this kind: {len(others)}", titles, count=len(others))
@@ -187,25 +188,35 @@ def _unknown_cves(cves: CveAttention) -> Iterator[Item]:
     if cves.unknown:
         title = f"CVEs unknown for {counted(cves.unknown, *TARGETS)}"
         detail = "There is no current check or feed for them; 'nanny-ops cve targets' names them."
-        yield Item("unknown", "/console/cve-targets", title, detail, is_own_text=True)
+        yield Item("unknown", "/console/cve-targets", title, advice=detail)
 
 
 def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     """Yield the security updates, apart from those that the admin has held back and that are not overdue."""
     fixes = {entry.guest.id: open_fixes(fleet, entry) for entry in guests.exposed}
     fixes |= {state.machine.id: 0 for state in fleet.broken}  # the repair comes first
-    hosts = sum(
-        guest_search.updates_of(host) == "security" and host.waits.security > fleet.held.fixes.get(key, 0)
+    hosts = {
+        key: host
         for key, host in fleet.hosts.items()
-    )
+        if guest_search.updates_of(host) == "security" and host.waits.security > fleet.held.fixes.get(key, 0)
+    }
     if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
         title = f"Security updates for {plural(len(exposed), 'guest')}"
         packages = plural(sum(fixes[entry.guest.id] for entry in exposed), "package")
         left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in exposed if entry.upkeep.left]
         detail = " ".join([f"{packages} pending.", *left[:FIRST_FEW]]) if left else f"{packages} to install."
-        yield Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
+        item = Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
+        yield _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
     if hosts:
-        yield Item("bad", AGENTS, f"Security updates for {plural(hosts, 'host')}")
+        yield _with_next_run(fleet, Item("bad", AGENTS, f"Security updates for {plural(len(hosts), 'host')}"), hosts)
+
+
+def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessment]) -> Item:
+    """Return an item of security updates as a mere warning if they only wait for their schedule."""
+    troubled = {state.machine.id for state in (*fleet.states, *fleet.seen) if state.tone == "bad"}
+    if all(key in fleet.due_soon and key not in troubled and not status.left for key, status in machines.items()):
+        return replace(item, tone="warn", detail=f"{item.detail} A run is scheduled within a week.".strip())
+    return item
 
 
 def _missing_repositories(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:

@@ -63,7 +63,10 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
             bool(person.teams_as("admin")),
         ),
     ]
-    return [] if all(step.is_done for step in steps) else steps
+    # The last step alone would only repeat the item under "Needs attention".
+    is_listed = any(problem.code == "no_destination" for problem in fleet.installation)
+    wanted = steps[:-1] if is_listed else steps
+    return [] if all(step.is_done for step in wanted) else steps
 
 
 def _updates(guests: Sequence[Entry]) -> Step:

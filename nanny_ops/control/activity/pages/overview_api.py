@@ -68,7 +68,7 @@ def _record(item: attention.Item, control: Control) -> Attention:
     return Attention(
         tone=item.tone,
         title=item.title,
-        detail=item.detail or "",
+        detail=" ".join(filter(None, [item.detail, item.advice])),
         url=control.public_url + item.url,
         target_id=item.state.machine.id if item.state else "",
     )

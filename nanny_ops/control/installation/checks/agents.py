@@ -50,8 +50,8 @@ def find(tx: Tx, team_id: str, settings: Settings, now: datetime) -> Iterator[Pr
             continue
         absence = absences.of(agent, now)
         tone, delay = _ABSENCES[absence.cause]
-        problem = _problem(agent, f"agent_{absence.cause}", tone, absence.title, absence.advice, delay)
-        yield replace(problem, since=agent.last_seen, is_own_text=True)
+        problem = _problem(agent, f"agent_{absence.cause}", tone, absence.title, "", delay)
+        yield replace(problem, since=agent.last_seen, advice=absence.advice)
     yield from _without_orders(tx, active, settings, now)
     yield from _nodes_without_agent(enrolled, absences)
     yield from _limited(tx, reporting)
@@ -89,8 +89,7 @@ def _nodes_without_agent(agents: Sequence[Agent], absences: Absences) -> Iterato
             subject=node.id,
             tone="warn",
             title=f"Node {node.name} has no agent",
-            detail=detail,
-            is_own_text=True,
+            advice=detail,
             path=f"/console/nodes/{node.id}",
             since=agent.revoked_at,
             announce_after=timedelta(days=1),
@@ -140,8 +139,8 @@ def _outdated(agents: Sequence[Agent]) -> Iterator[Problem]:
             code="agents_outdated",
             tone="warn",
             title=f"{counted(len(older), 'agent is', 'agents are')} older than the control plane",
-            detail=f"The safeguards of {__version__} are missing on {names}. To upgrade, {missing_agent.JOIN}; "
-            "for an agent from a wheelhouse, 'nanny-ops agent update NAME'.",
+            cause=f"The safeguards of {__version__} are missing on {names}.",
+            advice=f"To upgrade, {missing_agent.JOIN}; for an agent from a wheelhouse, 'nanny-ops agent update NAME'.",
             path="/console/agents",
             announce_after=timedelta(days=7),
         )
@@ -153,6 +152,6 @@ def _release(version: str) -> tuple[int, ...]:
     return tuple(map(int, found.groups())) if found else ()
 
 
-def _problem(agent: Agent, code: str, tone: Tone, title: str, detail: str, delay: timedelta | None) -> Problem:
+def _problem(agent: Agent, code: str, tone: Tone, title: str, cause: str, delay: timedelta | None) -> Problem:
     path = f"/console/agents/{agent.id}"
-    return Problem(code=code, subject=agent.id, tone=tone, title=title, detail=detail, path=path, announce_after=delay)
+    return Problem(code=code, subject=agent.id, tone=tone, title=title, cause=cause, path=path, announce_after=delay)

@@ -16,6 +16,7 @@ from nanny_ops.protocol.text import units
 
 #: Two nights in a row without a backup.
 BACKUP_OVERDUE = timedelta(days=2, hours=3)
+UNITS, BACKUP_TIMER = Path("/etc/systemd/system"), "nanny-ops-backup.timer"
 #: No address is asked for a newer version, so only the age of this one can tell.
 OLD_VERSION = timedelta(days=365)
 MAKE_ROOM = (
@@ -28,14 +29,15 @@ def find(tx: Tx, settings: Settings, now: datetime) -> Iterator[Problem]:
     """Yield the problems of the control plane that answers."""
     installed_at = installation_store.first_run(tx, __version__) or now
     yield from _filling_disk(settings.data_dir)
-    yield from _missing_backup(settings.backup_dir, installed_at, now)
+    if not _is_backup_disabled():
+        yield from _missing_backup(settings.backup_dir, installed_at, now)
     if now - installed_at > OLD_VERSION:
         yield Problem(
             code="version_old",
             subject=__version__,
             tone="warn",
             title=f"nanny-ops {__version__} has run for more than a year",
-            detail="apt does not upgrade it, and it does not look for releases. If there is a newer one, get it, and "
+            advice="apt does not upgrade it, and it does not look for releases. If there is a newer one, get it, and "
             "run its './run install' where you ran this one's.",
             since=installed_at,
         )
@@ -48,7 +50,15 @@ def _filling_disk(directory: Path) -> Iterator[Problem]:
         return
     if tone := disk.tone_of(free, total):
         detail = f"{units.size(free)} of {units.size(total)} are free. On a full disk nothing is patched. {MAKE_ROOM}"
-        yield Problem(code="disk_filling", tone=tone, title="The control plane's disk is nearly full", detail=detail)
+        yield Problem(code="disk_filling", tone=tone, title="The control plane's disk is nearly full", advice=detail)
+
+
+def _is_backup_disabled() -> bool:
+    """Return whether the timer is installed and not enabled; one that is only stopped is still wanted."""
+    try:
+        return (UNITS / BACKUP_TIMER).exists() and not (UNITS / "timers.target.wants" / BACKUP_TIMER).is_symlink()
+    except OSError:
+        return False
 
 
 def _missing_backup(directory: Path, installed_at: datetime, now: datetime) -> Iterator[Problem]:
@@ -66,8 +76,10 @@ def _missing_backup(directory: Path, installed_at: datetime, now: datetime) -> I
         code="backup_missing",
         tone="warn",
         title="The control plane's nightly backup is missing",
-        detail=f"{state} On its machine, 'journalctl -u nanny-ops-backup' has the cause, and "
-        "'systemctl start nanny-ops-backup.timer nanny-ops-backup.service' makes one now.",
+        cause=state,
+        advice="On its machine, 'journalctl -u nanny-ops-backup' has the cause, and "
+        "'systemctl start nanny-ops-backup.timer nanny-ops-backup.service' makes one now. "
+        f"If you back it up in another way, run 'systemctl disable --now {BACKUP_TIMER}'.",
         announce_after=AFTER_A_REBOOT,  # a machine that was off catches up
     )
 

@@ -26,7 +26,7 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
             subject=failing.id,
             tone="warn",
             title=f"Heartbeat {failing.name} fails",
-            detail=failing.reason,
+            cause=failing.reason,
             path=f"{PAGE}/{failing.id}",
             announce_after=timedelta(days=1),  # its monitor alerts first, unless that is what has gone
         )
@@ -35,8 +35,9 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
         yield Problem(
             code="no_destination",
             tone="warn",
-            title="Nobody gets the report or a failure",
-            detail=f"No notification is enabled. Run 'nanny-ops notification {command}'.",
+            title="Reports and alerts are not sent",
+            cause="No notification is enabled.",
+            advice=f"Run 'nanny-ops notification {command}'.",
             path=PAGE,
             announce_after=None,
         )
@@ -50,7 +51,8 @@ def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
         subject=target.id,
         tone="bad",
         title=f"Notification {target.name} cannot deliver its messages",
-        detail=f"{target.last_error} To correct it, run 'nanny-ops notification change {name} {_options(tx, target)}'. "
+        cause=target.last_error,
+        advice=f"To correct it, run 'nanny-ops notification change {name} {_options(tx, target)}'. "
         f"Then run 'nanny-ops notification {verb} {name}'.",
         path=f"{PAGE}/{target.id}",
         announce_after=AFTER_A_REBOOT,

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from functools import partial
 
+from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.installation.problem import SOON, Problem
@@ -12,8 +13,9 @@ from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
+from nanny_ops.protocol.text.clock import EPOCH
 
-#: After this time without a run, a pause without an end may have been forgotten.
+#: After this time, a pause without an end may have been forgotten.
 LONG_PAUSE = timedelta(days=30)
 
 
@@ -28,30 +30,37 @@ def _of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> Iterator[Problem]
     title, name = f"Schedule {schedule.name}", shlex.quote(schedule.name)
     remove = f"If it is no longer needed, run 'nanny-ops schedule remove {name}'."
     if schedule.paused_until == INDEFINITELY:
-        if now - (last := schedule.last_at or schedule.created_at) > LONG_PAUSE:
-            detail = f"It has not run since {last:%Y-%m-%d}. Run 'nanny-ops schedule resume {name}'. {remove}"
+        if now - (since := _paused_at(tx, schedule)) > LONG_PAUSE:
+            advice = f"It was paused on {since:%Y-%m-%d}. Run 'nanny-ops schedule resume {name}'. {remove}"
             title = f"{title} is still paused"
-            yield problem(code="schedule_paused", tone="warn", title=title, detail=detail, is_own_text=True)
+            yield problem(code="schedule_paused", tone="warn", title=title, advice=advice)
         return
     if schedule_span.is_overdue(schedule, now):
-        detail = "Its run has not begun. On the control plane, 'journalctl -u nanny-ops -n 100' has the cause."
-        yield problem(code="schedule_overdue", tone="bad", title=f"{title} is overdue", detail=detail)
+        advice = "Its run has not begun. On the control plane, 'journalctl -u nanny-ops -n 100' has the cause."
+        yield problem(code="schedule_overdue", tone="bad", title=f"{title} is overdue", advice=advice)
     occurrences = occurrence.load(tx, schedule.window_id)
     window = shlex.quote(occurrences.window.name)
     if unread := next((calendar for calendar in occurrences.calendars if calendar.error), None):
         option = "--blackout-calendar" if unread.position else "--calendar"
-        detail = (
-            f"It has no run after {unread.known_until:%Y-%m-%d}. The error is: {unread.error} "
-            f"If the calendar has moved, run 'nanny-ops window change {window} {option} URL'."
-        )
+        cause = f"It has no run after {unread.known_until:%Y-%m-%d}. The error is: {unread.error}"
+        advice = f"If the calendar has moved, run 'nanny-ops window change {window} {option} URL'."
         title = f"{title} cannot read its calendar"
         if unread.known_until > now:  # the failure has an event of its own
-            yield problem(code="calendar_unread", tone="warn", title=title, detail=detail, announce_after=None)
+            yield problem(
+                code="calendar_unread", tone="warn", title=title, cause=cause, advice=advice, announce_after=None
+            )
         else:
-            yield problem(code="calendar_unread", tone="bad", title=title, detail=detail)
+            yield problem(code="calendar_unread", tone="bad", title=title, cause=cause, advice=advice)
     elif schedule.next_at is None and not occurrences.window.at and not schedule_run_store.get_open(tx, schedule.id):
-        detail = (
+        advice = (
             "Its calendar or rule has run out, or blackouts cover the rest. Add dates, or give it a time, as with "
             f"'nanny-ops schedule change {name} sat 02:00'. {remove}"
         )
-        yield problem(code="schedule_ended", tone="warn", title=f"{title} has no further run", detail=detail)
+        yield problem(code="schedule_ended", tone="warn", title=f"{title} has no further run", advice=advice)
+
+
+def _paused_at(tx: Tx, schedule: Schedule) -> datetime:
+    """Return when a schedule was last paused, which only the audit log keeps."""
+    wanted = audit_store.Filter(teams=None, action="schedule.pause", object=schedule.id)
+    rows, _ = audit_store.page(tx, wanted, 1, 0)
+    return EPOCH + timedelta(microseconds=rows[0].at) if rows else schedule.updated_at

@@ -37,4 +37,4 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
             title = f"The token of the agent on {agent.hostname} {end}"
             detail = f"The agent needs a new one. {renewal_of_static_token(agent.id)}"
         path = "/console/tokens"
-        yield Problem(code="token_expires", subject=token.id, tone="warn", title=title, detail=detail, path=path)
+        yield Problem(code="token_expires", subject=token.id, tone="warn", title=title, advice=detail, path=path)

@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.cli.operator.server.certificate import CertificateDirectory
 from nanny_ops.control.admin import backup
 from nanny_ops.control.agents.store import agent_store, metrics_store
-from nanny_ops.control.installation.checks import certificates
+from nanny_ops.control.installation.checks import certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.schedules import run as schedule_run
@@ -138,6 +138,7 @@ def test_the_command_for_a_new_mail_password_keeps_the_account(home: Forgotten) 
 
 def test_a_forgotten_pause_and_a_report_for_nobody(home: Forgotten) -> None:
     home.run("schedule add weekly sat 02:00 --time-zone UTC")
+    home.later(days=40)  # the time before the pause does not count
     home.run("schedule pause weekly")
     home.run("notification add me --mail a@example.com --server 127.0.0.1:9")
     home.run("notification change me --disable")
@@ -205,6 +206,21 @@ def test_two_nights_without_a_backup(home: Forgotten) -> None:
         home.later(days=1)
         assert home.problems()["backup_missing"].detail.startswith(sentence)
         (folder / backup.file_name(home.now)).touch()
+
+
+def test_a_disabled_timer_ends_the_warning_of_a_missing_backup(
+    home: Forgotten, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(control_plane, "UNITS", tmp_path)
+    timer, link = tmp_path / "nanny-ops-backup.timer", tmp_path / "timers.target.wants/nanny-ops-backup.timer"
+    timer.touch()
+    link.parent.mkdir()
+    link.symlink_to(timer)
+    home.control.settings.backup_dir.mkdir(parents=True)
+    home.later(days=3)
+    assert "systemctl disable" in home.problems()["backup_missing"].advice
+    link.unlink()
+    assert home.problems() == {}
 
 
 def test_a_certificate_is_a_problem_until_its_successor_is_served(home: Forgotten, tmp_path: Path) -> None:

@@ -153,3 +153,27 @@ def test_the_failed_starts_of_one_guest_are_one_item() -> None:
     items = attention._failed_tasks([start | {"about": vmid, "node": node} for vmid, node in tries])
     titles = [item.title for item in items]
     assert titles == ["Task vzstart 101 failed 3 times on pve1, pve2", "Task vzstart 102 failed on pve1"]
+
+
+def test_security_updates_are_red_unless_a_run_is_near(fleet: TestClient) -> None:
+    def tones() -> list[str]:
+        return [one["tone"] for one in fleet.get("/api/overview").json()["attention"] if "=security" in one["url"]]
+
+    Reporter(fleet).finish(place_patch(fleet), "openssl")
+    assert tones() == ["bad"]
+    fleet.post("/api/schedules", json={"name": "w", "time": "sat 02:00"}).raise_for_status()
+    assert tones() == ["warn"]
+    fleet.post("/api/schedules/w/pause", json={}).raise_for_status()
+    assert tones() == ["bad"]
+
+
+def test_a_schedule_of_hosts_raises_no_standing_alarm(fleet: TestClient) -> None:
+    policy = {"mode": "apply", "protect": "prefer-snapshot"}
+    body = {"name": "w", "time": "sat 02:00", "select": {"kinds": ["host"]}, "policy": policy}
+    assert "no snapshot" not in str(fleet.post("/api/schedules", json=body).json()["warnings"])
+
+
+def test_an_item_of_the_installation_has_a_button(fleet: TestClient) -> None:
+    fleet.post("/api/schedules", json={"name": "w", "time": "sat 02:00"}).raise_for_status()
+    assert "Run 'nanny-ops notification add" in fleet.get("/api/overview").text
+    assert 'href="/console/notifications/new">Add a' in sign_in_as(fleet, "admin").get("/console").text
