@@ -60,7 +60,11 @@ def check_before(
             if spec.dry_run_probes or run.request.continues:
                 return as_check(child.with_request(spec))
         # A target that is tried again still has the check from before its harmful patch.
-        elif check.created_at >= own.placed_at and repair_check.is_shown(run.tx, own.damage, check):
+        elif (
+            check.created_at >= own.placed_at
+            and repair_check.is_shown(run.tx, own.damage, check)
+            and not repair_check.stays_unknown(own.damage, [check, child])
+        ):
             failure_history.repaired(run.tx, target.place, own.damage.order_id)
             run.suspects = None
     ask_gate(run, machine)

@@ -1,5 +1,6 @@
 """A target that a patch has left in need of repair: the dry run that can show that what it lost is back."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 import msgspec
@@ -63,6 +64,11 @@ def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
     if (is_back or is_as_before) and damage.passes_own_probes(report):
         return True
     return _was_rolled_back(tx, damage, check) or _is_behind_patch(tx, damage, check)
+
+
+def stays_unknown(damage: Damage, orders: Iterable[StoredOrder]) -> bool:
+    """Return whether a target's health is unknown, and none of some orders has a probe that could tell it."""
+    return damage.is_health_unknown and not any(order.request_as(PatchSpec).probes for order in orders)
 
 
 def _was_rolled_back(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
