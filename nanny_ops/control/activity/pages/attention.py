@@ -64,6 +64,8 @@ class GuestCounts:
         #: Guests with security updates, the most affected first.
         self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
         self.without_repository = [entry for entry in guests if entry.upkeep.kept.lacks_repository]
+        self.unreported = [entry for entry in guests if entry.status == "unknown"]
+        self.unchecked = [one for one in guests if one.updates == "unknown" and not one.upkeep.kept.lacks_repository]
         self.reboots = len(guest_search.find(guests, GuestQuery(updates="reboot")))
 
     def without(self, ids: Collection[str]) -> "GuestCounts":
@@ -301,21 +303,26 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
 
     if nodes := _with_status(fleet.nodes, "unknown"):
         yield Item("unknown", NODES, f"Status unknown for {plural(len(nodes), 'node')}")
-    if count := guests.statuses["unknown"]:
+    if count := len(guests.unreported):
         title = f"Status unknown for {plural(count, 'guest')}"
-        yield Item("unknown", f"{GUESTS}?status=unknown", title, "No agent reports the status.")
+        yield Item("unknown", f"{GUESTS}?status=unknown", title, f"No agent reports {_names(guests.unreported)}.")
 
 
 def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
-    if count := guests.updates["unknown"] - sum(entry.updates == "unknown" for entry in guests.without_repository):
+    if count := len(guests.unchecked):
         title = f"Updates unknown for {plural(count, 'guest')}"
-        yield Item("unknown", f"{GUESTS}?updates=unknown", title, "A dry run finds them and changes nothing.")
+        detail = f"A dry run of {_names(guests.unchecked)} finds them and changes nothing."
+        yield Item("unknown", f"{GUESTS}?updates=unknown", title, detail)
     if hosts:
         yield Item("unknown", AGENTS, f"Updates unknown for {plural(hosts, 'host')}", "There is no current check.")
     if guests.unrated:
         title = f"Unrated updates for {plural(guests.unrated, 'guest')}"
         detail = "A repository does not mark security updates, or could not be read."
         yield Item("unknown", f"{GUESTS}?updates=pending", title, detail)
+
+
+def _names(guests: Sequence[Entry]) -> str:
+    return first_of(sorted(short(entry.guest.name) for entry in guests), FIRST_FEW)
 
 
 def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator[Item]:

@@ -29,7 +29,9 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
 
 
 def items(fleet: TestClient) -> list[dict[str, str]]:
-    return [item for item in fleet.get("/api/overview").json()["attention"] if "shop" in str(item)]
+    """Return the items that name shop, apart from the lists of all guests of which something is unknown."""
+    found = fleet.get("/api/overview").json()["attention"]
+    return [item for item in found if "shop" in str(item) and not item["url"].endswith("=unknown")]
 
 
 def test_a_rollback_is_one_item_in_the_past_until_it_is_seen(sim: PackagedFleet, fleet: TestClient) -> None:

@@ -29,7 +29,9 @@ def test_each_step_is_ticked_off_by_what_has_happened(console: TestClient, fleet
     fleet.post("/api/schedules", json={"name": "look", "time": "mon 02:00", "policy": {"mode": "dry-run"}})
     assert done(console)[2:] == ["Patch one guest"]
     fleet.post("/api/schedules", json={"name": "weekly", "time": "sun 02:00"})
-    assert done(console)[3:] == ["Schedule patching"]
+    page = console.get("/console").text
+    assert "Reports and alerts are not sent" in page
+    assert "Your first patch run" not in page  # its last step would repeat that item
     mail = notification_store.Target("n1", TEAM, "mail", rules=["digest"], enabled=True)
     fleet.app.state.control.database.write_now(lambda tx: notification_store.add(tx, mail))
     assert "morning report is sent by 1 notification" in str(fleet.get("/api/schedules/weekly?preview=true").json())
