@@ -91,7 +91,8 @@ def combine(messages: Sequence[Message]) -> Message:
     worst = max(messages, key=lambda item: get_args(Severity).index(item.severity))
     # An event is shortened to its first line, which is its reason; only earlier releases have queued digests here.
     bodies = (item.body if item.type == "digest" else item.gist or item.body.partition("\n")[0] for item in messages)
-    body = "\n\n".join(f"{item.title}\n{text}" for item, text in zip(messages, bodies, strict=True))
+    pairs = zip(messages, bodies, strict=True)
+    body = "\n\n".join(text if text == item.title else f"{item.title}\n{text}" for item, text in pairs)
     return replace(worst, title=f"{worst.title}, and {len(messages) - 1} more", body=body)
 
 

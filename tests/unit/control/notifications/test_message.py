@@ -54,6 +54,11 @@ def test_a_failure_and_the_halt_are_combined(site: Site, night: ScheduledFleet) 
     assert "web: rollout halted" in combined.body
 
 
+def test_a_combined_message_repeats_no_title(night: ScheduledFleet) -> None:
+    both = [message.alarm("First", [], night.now), message.alarm("Second", ["Its reason."], night.now)]
+    assert message.combine(both).body == "First\n\nSecond\nIts reason."
+
+
 def test_a_title_is_one_line(site: Site) -> None:
     site.add()
     site.emit("node.offline", "node/a\r\nBcc: b")
