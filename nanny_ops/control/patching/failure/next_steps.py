@@ -49,7 +49,7 @@ def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
 
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
     """Return a verdict without the node's suspect if tries have found the guilty version, which may be another."""
-    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven_instead(tx, patch, verdict.breakage.package))
+    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven(tx, patch))
     return without_suspect(verdict) if is_outdated else verdict
 
 
@@ -78,7 +78,7 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if guilty := _guilty(tx, patch):
         found.append(held_versions.proof(guilty, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED))
-    elif proven := _proven_instead(tx, patch, verdict.breakage.package):
+    elif proven := _proven(tx, patch):
         found += held_versions.causes(proven)
     elif not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
@@ -168,12 +168,12 @@ def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
     return [version for version in own.guilty if version in tried]
 
 
-def _proven_instead(tx: Tx, patch: StoredOrder, suspect: str) -> dict[Version, Proof]:
-    """Return the versions of a failed patch that tries have proven guilty, unless the node's suspect is among them."""
+def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
+    """Return the versions of a failed patch that tries have proven guilty; a single update has had no tries."""
     own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
     tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.search.proven else []
     proven = {version: own.proof_of(version) for version in tried if version in own.search.proven}
-    return {} if len(tried) == 1 or any(name == suspect for name, _ in proven) else proven
+    return {} if len(tried) == 1 else proven
 
 
 def overwritten(tx: Tx, patch: StoredOrder) -> list[str]:

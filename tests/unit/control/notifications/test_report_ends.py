@@ -147,6 +147,16 @@ def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -
         assert "Suspect: libssl" not in text
 
 
+def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
+    fleet = make(site)
+    night(site, fleet)
+    first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
+    patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
+    lines = fleet.database.read_now(lambda tx: next_steps.headlines(tx, patch, patch_verdict.of(patch)))
+    assert lines[-1] == "The cause is shop 2, proven by tries on the guest."
+    assert "Suspect" not in " ".join(lines)
+
+
 def test_the_clients_of_an_earlier_try_are_not_forgotten(site: Site) -> None:
     class Serves(Fleet):
         def _result(self, job: Job) -> ResultMetadata:
