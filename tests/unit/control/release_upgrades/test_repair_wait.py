@@ -183,16 +183,16 @@ def test_an_older_agent_gets_no_upgrade_that_shall_wait(fleet: TestClient) -> No
 
 
 @pytest.mark.parametrize(
-    ("outcome", "step"),
+    ("outcome", "step", "on_page"),
     [
-        ("rolled_back", "--wait-for-repair"),
-        ("rehearsal_failed", REPAIRS),
-        ("not_rebooted", "'nanny-ops reboot 100'"),
-        ("unhealthy", "'nanny-ops snapshot rollback nanny-1'"),
+        ("rolled_back", "--wait-for-repair", "--wait-for-repair"),
+        ("rehearsal_failed", REPAIRS, REPAIRS),
+        ("not_rebooted", "'nanny-ops reboot 100'", "“Reboot”"),
+        ("unhealthy", "'nanny-ops snapshot rollback nanny-1'", "“Roll back”"),
     ],
 )
 def test_the_remedy_of_a_failed_upgrade_names_a_step_that_it_has(
-    fleet: TestClient, now: datetime, outcome: str, step: str
+    fleet: TestClient, now: datetime, outcome: str, step: str, on_page: str
 ) -> None:
     finish(fleet, order_id := place(fleet), now, outcome)
     remedy = shown(fleet, order_id, now)["what to do"]
@@ -200,4 +200,4 @@ def test_the_remedy_of_a_failed_upgrade_names_a_step_that_it_has(
     assert "--force" not in remedy, remedy
     assert "patch show" not in remedy, remedy
     page = sign_in_as(fleet, "viewer").get(f"/console/orders/{order_id}").text
-    assert step.strip("'") in page
+    assert on_page in page

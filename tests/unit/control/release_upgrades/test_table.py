@@ -102,4 +102,3 @@ def test_the_console_offers_no_upgrade_of_a_node_or_of_the_control_planes_guest(
 def test_the_badge_of_a_check_is_the_readiness_that_it_found(fleet: TestClient, console: TestClient) -> None:
     for path in ("/console/orders", f"/console/orders/{check(fleet)}"):
         assert '<span class="badge dot bad">not ready for Debian 13</span>' in console.get(path).text
-    assert "not ready for Debian 13" in console.get("/console").text

@@ -1,10 +1,11 @@
 """The command that is advised after a failed patch installs no more than that patch would have."""
 
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
+from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.search.state import Search
@@ -12,8 +13,9 @@ from nanny_ops.control.patching.store import patch_store
 
 
 def advice(**request: Any) -> list[str]:
-    patch = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
-    return next_steps._by_hand(patch, FailureHistory(search=Search(found=[("shop", "2")])), 3)
+    order = Mock(vmid=101, request_as=lambda record: record(mode="apply", **request))
+    with patch.object(status_update, "guest_in_command", return_value="101"):
+        return next_steps._by_hand(Mock(), order, FailureHistory(search=Search(found=[("shop", "2")])), 3)
 
 
 def test_the_limits_of_the_failed_patch_are_kept() -> None:

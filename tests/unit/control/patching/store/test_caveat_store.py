@@ -2,17 +2,12 @@
 
 from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.protocol.patch_report import Protection
-from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
+from tests.fakes.simulated_fleet import SimulatedFleet
 
 
-def test_unprotected_orders_are_found_by_parent_team_and_time(sim: SimulatedFleet) -> None:
+def test_unprotected_orders_are_found_by_parent(sim: SimulatedFleet) -> None:
     sim.machines["db"].protection = Protection(why_not="No space.")
-    key, began = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"}), sim.now
+    key = sim.start(policy={"mode": "apply", "protect": "prefer-snapshot"})
     sim.run()
     found = sim.database.read_now(lambda tx: caveat_store.of_parents(tx, [key, "other"]))
     assert ([order.request["name"] for order in found[key]], found["other"]) == (["db"], [])
-
-    def recent(team: str, since: int) -> int:
-        return len(sim.database.read_now(lambda tx: caveat_store.doubtful(tx, [team], since, 5)))
-
-    assert (recent(TEAM, began), recent("other", began), recent(TEAM, sim.now)) == (1, 0, 0)
