@@ -44,7 +44,7 @@ class Loss:
 class Losses:
     """The losses of a request."""
 
-    losses: list[Loss] = field(default_factory=list)
+    losses: list[Loss]
     #: Why they are not known, such as a missing object; the request itself is then refused too, as a rule.
     refusal: str = ""
 

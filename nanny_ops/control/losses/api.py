@@ -43,7 +43,7 @@ async def preview_losses(
             control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
         )
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
-        return Losses(refusal=error.message)
+        return Losses(losses=[], refusal=error.message)
     if body.keep and found.original:
         return Losses(losses=await control.database.write(lambda tx: found.keep(tx, now)))
     return Losses(losses=found.losses)

@@ -13,6 +13,7 @@ import pytest
 from nanny_ops.client import Client
 from nanny_ops.client.response import decode, record
 from nanny_ops.errors import NannyError, Unavailable
+from nanny_ops.protocol.loss import LossRequest
 from nanny_ops.protocol.patch import Difference, PatchOperation
 from nanny_ops.protocol.patch_order import Hold, Hook
 from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage
@@ -77,6 +78,7 @@ def example_arguments(method: object) -> dict[str, object]:
     """Return a value for each required parameter, by the name of its type."""
     run = SimpleNamespace(run_id="r", thread_id="t")
     examples = {"Mapping": {}, "int": 1, "bool": True, "bytes": b"x", "Path": Path(__file__), "wire.RunProgress": run}
+    examples["wire_loss.LossRequest"] = LossRequest(method="DELETE", path="/api/schedules/x")
     return {
         name: examples.get(getattr(parameter.annotation, "__name__", parameter.annotation).partition("[")[0], "x")
         for name, parameter in inspect.signature(method).parameters.items()
