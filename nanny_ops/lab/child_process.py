@@ -10,8 +10,6 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-import psutil
-
 from nanny_ops.errors import MachineError, ProgramTimeout
 
 #: Seconds a program gets to end by itself.
@@ -82,6 +80,8 @@ class Child:
 
     def kill_with_descendants(self) -> None:
         """Kill it and all that it has started, also in other sessions."""
+        import psutil  # 'lab --help' works without the extra
+
         if not self.running:
             return
         own = psutil.Process(self._process.pid)
