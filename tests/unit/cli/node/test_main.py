@@ -104,7 +104,8 @@ class Machine:
             return None
 
         dependencies = Dependencies(machine=self.machine, sleep=no_sleep, random=lambda: 0.5)
-        given = argparse.Namespace(**{"force": False, "name": "", "json": False, "helper_config": None, **options})
+        defaults = {"force": False, "yes": False, "name": "", "json": False, "helper_config": None}
+        given = argparse.Namespace(**defaults | options)
         return node.COMMANDS[command][0](self.settings, dependencies, given)
 
     def register(self) -> None:

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from nanny_ops.control.activity import repairs
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.guest_state import repairs
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientResult, Connection
@@ -136,7 +136,7 @@ def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: date
     fleet.publish("a")
     fleet.run(7 * DAY)
     (repair,) = database.read_now(listed)
-    assert (FAILED.text in repair.text, fleet.pending()) == (True, {})
+    assert (FAILED.text in repair.problem, fleet.pending()) == (True, {})
     if is_accepted:
         database.write_now(lambda tx: failure_history.accept_loss(tx, ("c", "lxc:100"), fleet.now))
     else:
