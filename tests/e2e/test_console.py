@@ -43,7 +43,7 @@ NOTE_META = "argument_specs: {Note: {options: {count: {type: int}, where: {type:
 
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
-    """The demo, with a model that proposes a patch, and without scans of the nodes: they are this machine."""
+    """The demo, with a model that proposes a patch, and without the daily check for updates."""
     if missing := lxc.missing():
         pytest.skip(" ".join(missing))
     playbooks = tmp_path_factory.mktemp("playbooks")

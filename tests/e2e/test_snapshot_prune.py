@@ -126,7 +126,9 @@ def test_snapshot_is_tracked_and_pruned_while_foreign_ones_stay(site: Site) -> N
     assert len(ours(site)) == 2, said
     code, said = typed(site, "prune", "--keep", "1", "--watch", "--json")
     assert code == 0, said
-    [order] = json.loads(said)["orders"]
+    printed, _, loss = said.rstrip().rpartition("\n")  # the last line is that of stderr
+    assert loss.startswith("This deletes 1 snapshot of "), said
+    [order] = json.loads(printed)["orders"]
     assert (order["outcome"], [one["outcome"] for one in order["removals"]]) == ("ok", ["removed"])
     assert order["removals"][0]["upid"].startswith("UPID:pve1:")
     assert ours(site) == [name]

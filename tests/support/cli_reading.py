@@ -19,6 +19,8 @@ _SPAN = r"\d+(?:\.\d+)? (?:seconds?|minutes?|hours?|days?|ms|s|min|h|d)\b"
 VARYING = {
     # Where this line is wrapped depends on the length of its dates.
     r"(^- The next run is on .*)\n  ": r"\1 ",
+    # The newest is first, and either search may end last.
+    r"^(handled +)(db1: [^;\n]*); (web1: .*)": r"\1\3; \2",
     # The daily check and the removal of snapshots add orders in their own time.
     r"\d+ completed,": "NUMBER completed,",
     r"127\.0\.0\.1:(?!8080)\d+": "127.0.0.1:PORT",
