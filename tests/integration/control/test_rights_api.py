@@ -85,8 +85,9 @@ NOUNS = {
     "/(drains|agent-schedule)/|/patches/{operation_id}(?=/result)": "operations",
 }
 ROUTES = sorted({(method, route.path) for route in routers.ROUTES for method in route.methods})
-#: Requests about what the team does not have (a signed order, a drain, a proposal, a suspect): those who may get 404.
-WITHOUT_OBJECT = "/agent-schedule/|/drains/|/actions/|{exception_id}/targets/"
+#: Requests about what the team does not have (a signed order, a drain, a proposal, a suspect, an item of the
+#: overview): those who may get 404.
+WITHOUT_OBJECT = "/agent-schedule/|/drains/|/actions/|{exception_id}/targets/|/overview/seen/"
 GUEST = {"vmid": 9, "name": "g", "status": "running", "node": OURS}
 REPORTS = {
     "cluster": {"cluster_name": OURS, "cluster_id": OURS, "nodes": 1, "quorate": 1, "version": 1},
@@ -122,6 +123,7 @@ def value_of(site: Site, method: str, path: str, parameter: re.Match[str]) -> st
         "{cve_id}$": CVE,
         "/(cve-targets|release-upgrades|targets)/{target_id}$": site.agent,
         "/advisory-feeds/{name}$": "kev",
+        "/seen/{name}$": str(site.vmid),
         "{action}$": "pause",
         "{collection}$": "scripts",
         "/playbooks/{name}$": "hello",
@@ -169,6 +171,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "^/api/agent$": lambda: site.reading(site.agent),
         "^/api/losses$": lambda: {"method": "POST", "path": "/api/prunes", "body": {"keep": 0}},
         "^/console/losses$": lambda: {"_action": "/console/prunes"},
+        "/patch/selected$": lambda: {"guest": site.one("guests")},
         "/exclusion$": lambda: {"reason": name},
         "/proxmox/": lambda: REPORTS[path.rpartition("/")[2]],
         "/agent-(policy|schedule)$": lambda: {"file": ""},

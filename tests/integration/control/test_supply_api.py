@@ -56,4 +56,4 @@ def test_the_command_line_adds_lists_and_removes(operator: httpx.Client) -> None
     assert "Give --hourly-rate" in str(runner.invoke(app, "add rack --type node --currency eur").exception)
     runner.invoke(app, "add rack --type node --currency eur --monthly-rate 90", catch_exceptions=False)
     assert "monthly_rate=90" in runner.invoke(app, "list").output
-    assert runner.invoke(app, "remove rack").output == "Removed rack.\n"
+    assert runner.invoke(app, "remove rack").stdout == "Removed rack.\n"

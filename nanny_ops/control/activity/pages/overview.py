@@ -67,6 +67,7 @@ async def mark_seen(
     visit: AsVisit, version: Annotated[str, Form()] = "", machine: Annotated[str, Form()] = ""
 ) -> Response:
     """Take the item of a machine off the overview, or else those of all machines."""
+    visit.person.teams_for("operator", "patch")
     fleet = await _load(visit)
     states = [one for one in fleet.states if one.machine.id == machine] if machine else _markable(visit, fleet)
     if not states or seen.version(states) != version:

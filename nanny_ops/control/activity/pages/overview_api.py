@@ -57,6 +57,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
 )
 async def mark_item_seen(name: str, person: AsPerson, control: Control) -> Attention:
     """Hide the item of a guest or host, by name, VMID or id, until its next failure. Needs the role operator."""
+    person.teams_for("operator", "patch")
     now = control.clock()
     fleet = await control.database.read(lambda tx: overview.load(tx, person, control.settings, now))
     state = seen.named([*fleet.states, *fleet.seen], name)
