@@ -4,8 +4,11 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import failure_history, next_steps
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol import updater
@@ -75,7 +78,10 @@ def _of_breakage(breakage: Breakage, suspicion: list[str]) -> list[Fact]:
 def _state(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> Fact:
     label = "The guest now" if order.vmid else "The host now"
     lines = []
-    if _is_superseded(tx, order):
+    later = _last_change_after(tx, order)
+    if later and _has_ended_well(tx, later):
+        lines.append("It was patched again, and that patch has succeeded.")
+    elif later:
         lines.append("It was patched again or rolled back since; its own page shows the result.")
     elif verdict.reason(Outcome.ROLLED_BACK) is None:
         lines.append(_packages(verdict))
@@ -96,10 +102,18 @@ def _packages(verdict: TargetVerdict) -> str:
     return "Packages were changed, and stay so."
 
 
-def _is_superseded(tx: Tx, order: StoredOrder) -> bool:
-    """Return whether a later order may have changed the target; the rollback of its own rollout is in its verdict."""
-    if order.finished_at is None:
+def _has_ended_well(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order is a patch that has passed on its target, which has lost nothing since."""
+    if order.kind != "patch" or order.finished_at is None or order.request_as(PatchSpec).clone_only:
         return False
+    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order)))
+    return patch_verdict.of(order).level in PASSED and not (history.has_failed or history.damage or history.loss)
+
+
+def _last_change_after(tx: Tx, order: StoredOrder) -> StoredOrder | None:
+    """Return the newest later order that may have changed the target; its rollout's rollback is in its verdict."""
+    if order.finished_at is None:
+        return None
     wanted = activity_store.Filter(
         teams=[order.team_id],
         kinds=["patch", "rollback"],
@@ -112,10 +126,10 @@ def _is_superseded(tx: Tx, order: StoredOrder) -> bool:
         if later.id == order.id or later.started_at is None:
             continue
         if later.kind == "patch" and later.request_as(PatchSpec).mode == "apply":
-            return True
+            return later
         if later.kind == "rollback" and not (order.parent_id and later.parent_id == order.parent_id):
-            return True
-    return False
+            return later
+    return None
 
 
 def _next(tx: Tx, order: StoredOrder, patch: PatchOperation, verdict: TargetVerdict, *, has_button: bool) -> Fact:

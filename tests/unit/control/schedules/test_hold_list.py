@@ -104,6 +104,7 @@ def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
         assert "Nothing to do for this order" in text
         assert "Still held back: cart 2." in text
         assert "order again" not in text
+    assert "that patch has succeeded" in console.get(f"/console/orders/{first}").text
 
 
 def test_every_view_names_the_version_that_a_schedule_holds(

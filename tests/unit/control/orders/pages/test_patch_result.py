@@ -86,7 +86,10 @@ def test_a_failed_patch_does_not_describe_a_guest_that_was_patched_again(
     patched(console, fleet, sim)
     page = console.get(f"/console/orders/{failed}").text
     assert "runs as before" not in page
-    assert "patched again" in page
+    assert "that patch has succeeded" in page
+    vars(sim.machines["shop"]).update(outcome="rolled_back", reported={"rolled_back": True}, packages={"curl": "2"})
+    patched(console, fleet, sim)
+    assert "its own page shows the result" in console.get(f"/console/orders/{failed}").text
 
 
 def test_the_list_of_reports_has_the_result_of_each(console: TestClient, sim: SimulatedFleet) -> None:
