@@ -32,6 +32,9 @@ PROBES = [
     Probe(kind="command", argv=["sh", "-c", "echo loud; echo louder >&2"]),
     Probe(kind="services"),
 ]
+CONTAINER = pytest.param("container", marks=pytest.mark.lxc)
+#: Outside a container, the health check would miss the ports of other tests that end meanwhile.
+only_in_container = pytest.mark.parametrize("post", [CONTAINER], indirect=True)
 
 
 @dataclass
@@ -71,7 +74,7 @@ class Post:
         return len(self.calls_file.read_text().splitlines())
 
 
-@pytest.fixture(scope="module", params=["here", pytest.param("container", marks=pytest.mark.lxc)])
+@pytest.fixture(scope="module", params=[CONTAINER, "here"])
 def post(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Post]:
     """A node whose container's programs run here, and one with a real container."""
     folder = tmp_path_factory.mktemp("post")
@@ -110,6 +113,7 @@ def test_apply_takes_three_pct_calls(post: Post) -> None:
     assert post.calls == 3
 
 
+@only_in_container
 def test_apply_takes_at_most_five_pct_calls_with_any_number_of_probes(post: Post) -> None:
     result = post.go(Plan(probes=PROBES))
     assert result.outcome == "ok", result.reason
@@ -118,6 +122,7 @@ def test_apply_takes_at_most_five_pct_calls_with_any_number_of_probes(post: Post
     assert [one.healthy for one in result.report.probes] == [True] * 10
 
 
+@only_in_container
 def test_each_hook_adds_at_most_two_pct_calls(post: Post) -> None:
     result = post.go(
         Plan(probes=PROBES, hooks=[hook("pre"), hook("post", "echo tail >&2; exit 3", on_failure="ignore")])

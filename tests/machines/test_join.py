@@ -210,14 +210,15 @@ def the_line_has_made_the_nodes_strict_and_one_command_changes_that(site: Site) 
     for text in before:
         assert text.endswith("\nown_scripts = []\n")
     assert "The policy is strict" in site.must("nanny-agent status")
-    features = "images updaters rehearsals release-upgrades own-scripts --cluster --yes"
+    features = "images updaters rehearsals bind-snapshots release-upgrades own-scripts --cluster --yes"
     site.must(f"nanny-agent allow {features}")
     assert site.must("nanny-agent allow --cluster").count(" not allowed ") == 2, "only own scripts on the hosts"
     assert "NannyOpsClone" in site.ours()
     assert "not strict" in site.must("nanny-agent status", "pve2")
     assert site.must(f"{site.line()} --allow guests --cluster --yes --wait 0").count("needs no change") == 2
     site.must(f"nanny-agent withdraw {features}")
-    assert policies() == [f"{text}images = false\nupdaters = false\nrehearsals = false\n" for text in before]
+    withdrawn = "images = false\nupdaters = false\nrehearsals = false\nbind_snapshots = false\n"
+    assert policies() == [text + withdrawn for text in before]
     assert "NannyOpsClone" not in site.ours()
 
 
