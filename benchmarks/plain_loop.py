@@ -42,7 +42,7 @@ from nanny_ops.patch_scripts.assembled import assembled
 from tests.support.signed_repository import Signer, served
 
 #: The most CPU of a dry run, an apply and a check with nothing new, in that of the loop.
-DRY_RUN, APPLY, NOTHING_NEW = 1.2, 1.5, 0.3
+DRY_RUN, APPLY, NOTHING_NEW = 1.2, 1.25, 0.3
 #: Packages from which an index has Debian's size, and seconds for one container.
 LARGE, LONG = 50_000, 600
 LOOP = f"export PATH={STANDARD_PATH} DEBIAN_FRONTEND=noninteractive; apt-get update && apt-get -y dist-upgrade"

@@ -40,6 +40,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_version.sh"
+. "${0%/*}/apt_reduced.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
@@ -92,7 +93,8 @@ dpkg=${dpkg%-query}
 eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferences/f status Dir::State::status/f \
     lists Dir::State::lists/d archives Dir::Cache::archives/d marks Dir::State::extended_states/f \
     source_list Dir::Etc::sourcelist/f source_parts Dir::Etc::sourceparts/d preference_parts Dir::Etc::preferencesparts/d \
-    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f)"
+    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f \
+    installs_suggests APT::Install-Suggests/b)"
 [ -n "${native:=}" ] || fail 100 "apt-config does not report the architecture."
 : "${preferences:=/etc/apt/preferences}" "${lists:=/var/lib/apt/lists/}" "${archives:=/var/cache/apt/archives/}"
 : "${marks:=/dev/null}" "${source_list:=/dev/null}" "${source_parts:=/dev/null}" "${preference_parts:=/dev/null}"

@@ -49,11 +49,12 @@ hold_excluded() {
 simulate_all() {
     write_preferences
     hold_excluded
+    drop_reduced
     if $dist_upgrade; then upgrade=dist-upgrade; else upgrade='--with-new-pkgs upgrade'; fi
     if [ -s "$work/solution" ] && grep -q -e '-$' "$work/solution"; then upgrade=upgrade; fi # with new packages it allows no removal at all
     # Show here what -y would refuse; it is left out below. Nobody reads the planner's compressed log of a simulation.
     # shellcheck disable=SC2086 # options without blanks
-    remembered apt -s $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true \
+    remembered simulate_upgrade $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true \
         -o=Dir::Log::Planner= $upgrade >"$work/all" 2>"$work/errors"
 }
 
@@ -80,7 +81,11 @@ plan() {
     choose
     : >"$work/plan"
     if all_chosen; then # these versions are known to need nothing else, and apt-get may add nothing to them
-        { echo --no-install-recommends && compose --no-remove; } >"$work/command"
+        {
+            [ ! -d "$work/reduced" ] || reduced_options
+            echo --no-install-recommends
+            compose --no-remove
+        } >"$work/command"
         cp "$work/all" "$work/simulation"
     elif [ -s "$work/chosen" ] || [ -s "$work/solution" ]; then
         # With --auto-remove, only packages that are no longer needed are removed.

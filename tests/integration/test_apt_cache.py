@@ -110,6 +110,23 @@ def test_nothing_is_fetched_or_simulated_twice(guest: Guest) -> None:
     assert (guest.check(), guest.simulations, guest.fetched) == ([], 1, [])
 
 
+def test_a_large_index_is_reduced_and_downloads_are_still_verified(guest: Guest) -> None:
+    padding = "large" + f"\n {'x' * 99}" * 2000
+    guest.publish(*(Deb(f"unrelated{number}", "1", description=padding) for number in range(6)))
+    guest.root.run("apt-mark auto nanny-demo-lib")
+    archive = next(guest.folder.glob("pool/main/nanny-demo-conf_*"))
+    archive.write_bytes(archive.read_bytes()[::-1])
+
+    assert guest.patch() == (4, without("conf"))
+    assert "Hash Sum mismatch" in guest.root.said
+    solved = [call for call in guest.calls if " install " in call or " -s " in call]
+    assert {"/reduced " in call for call in solved} == {True}
+    assert b"nanny-demo-lib" in guest.root.run("apt-mark showauto").stdout
+    known = guest.root.run("apt-cache policy unrelated0 nanny-demo-lib").stdout
+    assert b"Candidate: 1\n" in known, "the system's apt still has the whole index"
+    assert b"Installed: 2.5-1\n" in known
+
+
 def test_cached_plan_is_invalidated_by_any_input_change(guest: Guest) -> None:
     root = guest.root
     assert guest.check() == ALL

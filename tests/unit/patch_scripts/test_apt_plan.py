@@ -10,7 +10,10 @@ from tests.unit.patch_scripts.apt_parts import call
 
 pytestmark = pytest.mark.safeguard
 
-PARTS = ("versions", "apt_get", "apt_cause", "apt_cache", "apt_state", "apt_version", "apt_plan")
+PARTS = (
+    *("versions", "apt_get", "apt_cause", "apt_index", "apt_cache"),
+    *("apt_state", "apt_version", "apt_reduced", "apt_plan"),
+)
 #: The state that ``apt.sh`` sets up before it plans.
 SETUP = f"""
 folder=$work; . "{FOLDER}/common.sh"; trap - EXIT; work=$folder; cd "$work"
@@ -19,7 +22,7 @@ export APT_CONFIG="$work/root.conf"
 touch exclude only asking barred withheld tested versions solution plan
 self=apt.sh native=amd64 status=$work/installed archives=$work refused=100 preferences= answers= product= partly=
 dry_run=false dist_upgrade=false autoremove=false view_lost=false simulated_all=false repair=false
-only_given=false security_only=false has_security=false
+lists=$work only_given=false security_only=false has_security=false
 patience() {{ echo 0; }}
 """
 PLAN = """
