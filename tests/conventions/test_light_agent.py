@@ -32,7 +32,7 @@ def test_agent_imports_no_heavy_modules(module: str) -> None:
 
 
 def test_the_helper_loads_nothing_that_talks_to_a_network_or_reads_metrics() -> None:
-    unwanted = {"proxmoxer", "requests", "httpx", "urllib3", "psutil", "asyncio", "email", "argparse"}
+    unwanted = {"proxmoxer", "requests", "httpx", "urllib3", "ssl", "psutil", "asyncio", "email", "argparse"}
     assert _loaded("nanny_ops.helper.app") & unwanted == set()
 
 

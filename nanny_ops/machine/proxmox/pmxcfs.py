@@ -4,7 +4,6 @@ import ipaddress
 import os
 import re
 import socket
-import ssl
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -109,6 +108,8 @@ class Pmxcfs:
 
 def _first_certificate(path: Path) -> bytes:
     """Return the first certificate of a file, which intermediate certificates may follow; empty if there is none."""
+    import ssl  # the helper does not need it in its memory
+
     try:
         match = _PEM.search(path.read_text("utf-8", "replace"))
         return ssl.PEM_cert_to_DER_cert(match.group()) if match else b""

@@ -26,7 +26,6 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol import kept_by
-from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import Support, UpkeepState
@@ -111,6 +110,8 @@ def _security(record: Mapping[str, Any]) -> str:
 
 def _restart(record: Mapping[str, Any]) -> str:
     """Return ``yes`` for a reboot, else what on the target needs a restart."""
+    from nanny_ops.protocol.patch_report import StaleService  # 'guest list' loads no records of patches
+
     names = [StaleService(name=name).describe() for name in record.get("services", ())]
     services = [", ".join(names) if len(names) < 3 else counted(len(names), "service")]
     parts = ["yes"] if record["restart_required"] else services if names else []

@@ -132,4 +132,5 @@ def test_help_loads_no_noun_and_no_large_library(option: str) -> None:
 def test_a_list_loads_nothing_that_it_does_not_need() -> None:
     found = loaded_by("guest", "list", "--limit", "5", "--status", "running", "--help")
     assert "httpx" in found
-    assert found & {"pydantic", "pygments", "click", "markdown_it", "nanny_ops.protocol.patch"} == set()
+    assert found & {"pydantic", "pygments", "click", "markdown_it"} == set()
+    assert found & {"nanny_ops.protocol.patch", "nanny_ops.protocol.patch_report"} == set()
