@@ -8,6 +8,8 @@ import resource
 import socket
 import ssl
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, cast
@@ -71,16 +73,28 @@ def serve(
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
     sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
-    # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
-    from nanny_ops.control.app import configure_logging, create_app
+    with without_full_collections():
+        # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
+        from nanny_ops.control.app import configure_logging, create_app
 
-    configure_logging(settings)
-    app = create_app(settings)
-    loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
+        configure_logging(settings)
+        app = create_app(settings)
+        loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     tune_interpreter()
     Server(loaded).run(sockets=acceptors(listener))
     if app.state.control.phase == "failed":
         raise NannyError("The control plane cannot start; the log above says why.")
+
+
+@contextmanager
+def without_full_collections() -> Iterator[None]:
+    """Collect only young garbage: while code is loaded, each full collection visits all of it and frees little."""
+    young, middle, old = gc.get_threshold()
+    gc.set_threshold(young, middle, 1_000_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(young, middle, old)
 
 
 def tune_interpreter() -> None:
