@@ -12,7 +12,6 @@ from typing import Literal, get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.guest_state import entries, repairs, undone_fixes
 from nanny_ops.control.guest_state.attempt import Mark
 from nanny_ops.control.guest_state.entries import Told
@@ -80,7 +79,7 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
 def _is_settled(tx: Tx, told: Told) -> bool:
     """Return whether a check, a repair or the admin's word has ended a trouble without another patch."""
     attempt, entry, status = told
-    own = failure_history.of(patch_status_store.find(tx, *attempt.machine.place))
+    own = failure_history.at(tx, attempt.machine.place)
     if own.damage or own.loss or own.is_hopeless or entry.needs_repair:
         return False
     if attempt.mark in {Mark.BROKEN, Mark.UNKNOWN}:

@@ -107,7 +107,7 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
     """Return whether a canary was rolled back for a version that is held back now, or that no other target wants."""
     verdict, search = (
         rollout_verdict.of(canary),
-        failure_history.of(patch_status_store.find(run.tx, *canary.place)).search,
+        failure_history.at(run.tx, canary.place).search,
     )
     undone = [Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED] if run.request.tries_on_guest else [Outcome.ROLLED_BACK]
     if verdict.level != "failed" or not verdict.reason(*undone):

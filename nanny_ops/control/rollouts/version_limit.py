@@ -131,7 +131,7 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
     held = [bare_name(item["name"]) for item in report["left"] if item["version"] and item["why"] not in LEFT_BY_ALL]
     if run.request.tries_on_guest and not target.ring:
         # One of these is guilty, and no hold keeps it from the others. So the old versions count as the tested ones.
-        pool = failure_history.of(patch_status_store.find(run.tx, *target.place)).search.pool
+        pool = failure_history.at(run.tx, target.place).search.pool
         held = list(set(held) - {bare_name(name) for name, _ in pool})
     added = [bare_name(item.name) for item in patch_store.changes_of(run.tx, child.id) if item.action == "install"]
     proof = Proof(

@@ -8,7 +8,6 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
@@ -215,7 +214,7 @@ def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
         return
     run = RolloutRun.load(tx, earlier, now)
     for target in rollout_store.in_state(tx, run.progress, "failed"):  # an earlier release has recorded nothing
-        if not failure_history.of(patch_status_store.find(tx, *target.place)).order_id:
+        if not failure_history.at(tx, target.place).order_id:
             failure_recording.record(tx, run.request, target, rollout_verdict.of(target))
     rollout_kind.abort(run, f"{run.order.reason} The next run of its schedule has taken over.")
 

@@ -4,9 +4,7 @@ from dataclasses import dataclass, replace
 
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history, next_steps
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
@@ -106,7 +104,7 @@ def _has_ended_well(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order is a patch that has passed on its target, which has lost nothing since."""
     if order.kind != "patch" or order.finished_at is None or order.request_as(PatchSpec).clone_only:
         return False
-    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order)))
+    history = failure_history.of_target(tx, order)
     return patch_verdict.of(order).level in PASSED and not (history.has_failed or history.damage or history.loss)
 
 

@@ -166,6 +166,16 @@ def of(status: Upkeep | None) -> FailureHistory:
     return _read((status and status.body.get(KEY)) or {})
 
 
+def at(tx: Tx, place: Place) -> FailureHistory:
+    """Return the failure history of a target."""
+    return of(patch_status_store.find(tx, *place))
+
+
+def of_target(tx: Tx, order: StoredOrder) -> FailureHistory:
+    """Return the failure history of an order's target."""
+    return at(tx, status_update.place(tx, order))
+
+
 def _read(body: dict[str, Any]) -> FailureHistory:
     return msgspec.convert(stored_search.in_history(body), FailureHistory)
 

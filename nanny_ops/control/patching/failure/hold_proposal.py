@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
@@ -58,7 +58,7 @@ def _of_order(
     scope, _ = status_update.place(tx, order)
     guest = proxmox_store.known_guest(tx, scope, order.vmid or 0)
     where, holds = guest.name if guest else order.target, hold_store.active(tx, order.team_id, now)
-    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, order)))
+    history = failure_history.of_target(tx, order)
     pending = {(row.name, row.version) for row in rows if row.target == order.target} | _beside_packages(history)
     changes = failure_history.tried(tx, order)
     ranking = failure_history.rank(tx, order, changes)

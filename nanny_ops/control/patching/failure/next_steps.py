@@ -4,7 +4,6 @@ import shlex
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
@@ -101,7 +100,7 @@ def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
     if spec.guilty:
         broke_clone = first is not None and first.outcome == Outcome.REHEARSAL_FAILED
         return [*lines, held_versions.proof(spec.guilty, broke_clone=broke_clone)]
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     tried = [(one.name, one.version) for one in failure_history.tried(tx, first)] if first else []
     return [*lines, *held_versions.causes({one: own.proof_of(one) for one in tried if one in own.search.blamed})]
 
@@ -111,7 +110,7 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     found: list[str] = []
     if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or patch.request_as(PatchSpec).clone_only:
         return found
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     if own.order_id == patch.id and _has_only_stopped(patch, own):
         found += _after_stop(own, is_scheduled=goes_on(tx, patch))
     elif own.order_id == patch.id:
@@ -131,7 +130,7 @@ def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     """Return what replaces the remedy of a rolled-back patch once a later patch has followed it."""
     if verdict.reason(Outcome.ROLLED_BACK) is None or verdict.level in DOWN or patch_upgrade.is_upgrade(patch):
         return []
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     if own.order_id == patch.id or own.placed_at <= patch.created_at:
         return []
     lines = ["Nothing to do for this order: a later patch has followed."]
@@ -143,7 +142,7 @@ def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
 
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
     """Return the patch without the suspects of a failed one; None if there is none, or a later patch has followed."""
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     if own.order_id != patch.id or not own.has_failed or _has_only_stopped(patch, own):
         return None
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
@@ -152,7 +151,7 @@ def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:
 
 def is_superseded(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a failed patch no longer tells how its target is, since a later one has followed."""
-    return failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch))).order_id != patch.id
+    return failure_history.of_target(tx, patch).order_id != patch.id
 
 
 def goes_on(tx: Tx, patch: StoredOrder) -> bool:
@@ -163,14 +162,14 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
 
 def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
     """Return the versions of a failed patch that clones have proven guilty, as long as these are held back."""
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     tried = {(change.name, change.version) for change in failure_history.tried(tx, patch)} if own.guilty else set()
     return [version for version in own.guilty if version in tried]
 
 
 def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
     """Return the versions of a failed patch that tries have proven guilty; a single update has had no tries."""
-    own = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    own = failure_history.of_target(tx, patch)
     tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.search.proven else []
     proven = {version: own.proof_of(version) for version in tried if version in own.search.proven}
     return {} if len(tried) == 1 else proven

@@ -38,7 +38,7 @@ def for_all(tx: Tx, team_id: str, version: Version, undone_on: Place | None = No
 
 def for_one(tx: Tx, place: Place, version: Version) -> Change:
     """Plan that one target may install a suspect, which stays held for the others."""
-    own = failure_history.of(patch_status_store.find(tx, *place))
+    own = failure_history.at(tx, place)
     return Change(place, own, replace(own, allowed=[*own.allowed, version]))
 
 

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
@@ -228,7 +227,7 @@ def _is_patched_since(tx: Tx, target: ReportTarget) -> bool:
     patch = order_store.find(tx, target.order_id) if target.result == Result.ROLLED_BACK else None
     if patch is None or patch.kind != "patch":
         return False
-    history = failure_history.of(patch_status_store.find(tx, *status_update.place(tx, patch)))
+    history = failure_history.of_target(tx, patch)
     return history.placed_at > patch.created_at and not history.has_failed
 
 

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 import msgspec
 
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history
@@ -54,7 +53,7 @@ def is_on_clone(run: Run, target: Target) -> bool:
 
 def history(run: Run, target: Target) -> FailureHistory:
     """Return the failure history of a target as it is stored now."""
-    return failure_history.of(patch_status_store.find(run.tx, *target.place))
+    return failure_history.at(run.tx, target.place)
 
 
 def failed_round(run: Run, target: Target) -> TargetOrders:
