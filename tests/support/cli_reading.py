@@ -29,6 +29,8 @@ VARYING = {
     r"\b(patch|rollout|readiness)-[0-9a-f]{8,}\b": r"\1-ID",
     rf"(?:{_DAY}[a-z]*,? )?(?:\d{{4}}-\d\d-\d\d|\d\d? {_MONTH}(?: \d{{4}})?)": "DATE",
     r"\b\d\d:\d\d(?::\d\d)?\b": "TIME",
+    # A report names no end within the minute of its start, and the day of an end after midnight.
+    r"^DATE, TIME UTC(?: to DATE, TIME UTC)?\.": "DATE, TIME UTC to TIME UTC.",
     r"(?i)\b(?:mon|fri)(?:day)?\b": "WEEKDAY",
     rf"{_SPAN}(?: {_SPAN})? ago|(?<=  )now(?=  |$)|(?<=hecked )now": "AGO",
     # Only by chance does an agent see a guest stopped for its rollback.

@@ -41,6 +41,15 @@ def test_two_runs_are_kept_alike(one: str, other: str) -> None:
     assert normalised(one) == normalised(other)
 
 
+@pytest.mark.parametrize("end", ["", " to 23:59 UTC", " to Fri 1 Jan, 00:01 UTC"])
+def test_a_night_is_kept_alike_whenever_it_ends(end: str) -> None:
+    assert normalised(f"Thu 31 Dec, 23:58 UTC{end}. Work remains.") == "DATE, TIME UTC to TIME UTC. Work remains."
+
+
+def test_a_night_that_has_not_ended_differs() -> None:
+    assert normalised("Thu 31 Dec, 23:58 UTC, still running.") == "DATE, TIME UTC, still running."
+
+
 def test_versions_counts_and_the_port_of_the_shop_are_kept() -> None:
     text = "demo-shop 2.0-1, 4 updates, 2 db servers, http://127.0.0.1:8080/, CVE-2099-0001"
     assert normalised(text) == text
