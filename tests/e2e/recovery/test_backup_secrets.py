@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.cli.operator.server import backup
-from nanny_ops.cli.operator.server.recovery.installation import Installation
+from nanny_ops.cli.operator.server.recovery.installation import Account, Installation
 from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.protocol.text.clock import now
 from tests.e2e.recovery.plane_machine import PlaneMachine
@@ -127,3 +127,17 @@ def test_a_restore_names_the_files_that_it_replaces(old: PlaneMachine, new: Plan
     file = str(old.back_up())
     assert str(new.tls / "ca-key.pem") in new.run("db", "restore", "--force", file)
     assert str(new.tls / "ca-key.pem") not in new.run("db", "restore", "--force", file)
+
+
+def test_the_service_still_makes_a_backup_beside_those_of_root(old: PlaneMachine) -> None:
+    settings = old.server.settings.model_copy(update={"backup_keep": 1})
+    by_root = Installation(settings, old.settings_file, Account(SERVICE, SERVICE))
+    whole = backup.make(by_root, now()).file
+    os.chown(old.backups, 0, SERVICE)
+    old.backups.chmod(0o750)
+    with by_root.as_service():
+        made = backup.make(Installation(settings, old.settings_file), now())
+    assert rights(made.file) == (SERVICE, SERVICE, 0o600)
+    assert str(made.file.parent) in made.gaps[0]
+    assert list(old.backups.iterdir()) == [whole]
+    assert "lacks control.toml, the CA" in old.run("db", "restore", "--force", str(made.file))

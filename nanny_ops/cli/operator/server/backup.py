@@ -32,6 +32,8 @@ from nanny_ops.protocol.text.clock import stamp
 
 #: Seconds for PostgreSQL's own programs.
 DEADLINE = 7200.0
+#: In the data directory: the backups that the service's account makes while ``backup_dir`` is root's.
+OWN_BACKUPS = "backups"
 #: Also drop what a newer release has added: it would reference the replaced tables and break its next upgrade.
 DROP_ALL = """SET client_min_messages = warning; DO $$ DECLARE found text; BEGIN
 FOR found IN SELECT oid::regclass FROM pg_class WHERE relkind IN ('r', 'p') AND relispartition IS FALSE
@@ -56,11 +58,19 @@ class Made:
 def make(installation: Installation, now: datetime) -> Made:
     """Write a backup, also while the control plane runs, and delete the oldest. Raises SettingsError, MachineError."""
     settings, as_service = installation.settings, installation.as_service
-    directory = settings.backup_dir
+    is_shut_out = _is_shut_out(settings.backup_dir)
+    directory = settings.data_dir / OWN_BACKUPS if is_shut_out else settings.backup_dir
     with suppress(PermissionError), as_service():  # the service looks there for the time of the last backup
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if is_private := _keeps_secrets(installation):
+    is_private = _keeps_secrets(installation)
+    if is_shut_out:
+        gap = (
+            f"Only root may write to {settings.backup_dir}, so this backup is in {directory}, and lacks the settings "
+            "and the CA. For a whole one, run 'nanny-ops-admin db backup' as root."
+        )
+        saved = saved_files.Collection(gaps=[gap])
+    elif is_private:
         saved = saved_files.collect(installation)
     else:
         gap = f"The backup lacks the settings and the CA, since root cannot have a private file in {directory}."
@@ -102,6 +112,17 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
                 _keep_from_running(settings)
     restored_files.carry_out(installation, planned)
     return unpacked, planned
+
+
+def _is_shut_out(directory: Path) -> bool:
+    """Return whether the caller is the service, and may only list root's directory, which was its own up to 0.5.0.
+
+    It must not write there: its files would displace root's, and a restore from the node's copies would trust them.
+    """
+    if os.geteuid() == 0 or not directory.is_dir():
+        return False
+    found = directory.stat()
+    return (found.st_uid, found.st_gid) == (0, os.getegid()) and not os.access(directory, os.W_OK)
 
 
 def _keeps_secrets(installation: Installation) -> bool:
