@@ -58,8 +58,9 @@ def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
     lines = [f"To patch: {_names(targets, 'no updates at present')}."]
-    if protected := [target.name for target in targets if target.protection == "snapshot"]:
-        lines.append(" ".join([f"Protected by a snapshot: {join(protected)}.", *_snapshot_lifetime(plan.request)]))
+    if any(target.protection == "snapshot" for target in targets):
+        sentences = [*_sure_snapshots(targets), *_snapshot_lifetime(plan.request)]
+        lines += [" ".join(sentences)] if sentences else []
     if plan.request.reboot != "never":
         lines.append(_reboots(plan.request, targets))
     return lines
@@ -209,10 +210,14 @@ def _beside_packages(target: PlannedTarget) -> str:
 def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:
     if terms.policy.protect == "none":
         return
+    yield from _sure_snapshots(targets)
+    yield from _weak_protection(targets)
+
+
+def _sure_snapshots(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     snapshots = [target for target in targets if target.protection == "snapshot"]
     if names := join(target.name for target in snapshots if not target.protection_gap):
         yield f"Protected by a snapshot: {names}."
-    yield from _weak_protection(targets)
 
 
 def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
