@@ -56,7 +56,8 @@ from nanny_ops.protocol.verdict import Tone
 ATTENTION = "Needs attention"
 #: States of a run or its parent that need attention: the word for the title, its tone, and what to do.
 _STOPS: dict[str, tuple[str, Tone, str]] = {
-    "missed": ("missed", "bad", "Nothing was patched. Run the schedule now, or wait for its next window."),
+    "missed": ("missed", "bad", "Run the schedule now, or wait for its next window."),
+    "lost": ("", "warn", "The agents have given their orders back; 'nanny-ops patch list' shows the results."),
     "blocked": ("blocked", "bad", "Nothing is patched until you resume or abort the earlier work."),
     "failed": ("failed", "bad", "Fix what the reason names."),
     "halted": ("halted", "bad", "It patches nothing more, in later windows either, until you resume or abort it."),
@@ -65,6 +66,8 @@ _STOPS: dict[str, tuple[str, Tone, str]] = {
     "expired": ("not approved", "bad", "Approve the next plan before its window opens."),
     "aborted": ("aborted", "warn", ""),
 }
+#: The titles of runs without a record. A missed one may yet turn out to be lost, when its agents return.
+_WITHOUT_RECORD = {"missed": "no patch is on record", "lost": "its report is lost"}
 _UNFINISHED = (Result.STILL_RUNNING, Result.NOT_FINISHED, Result.NOT_STARTED)
 #: Results that a title names after what went wrong; a phone shows only its beginning.
 _GOOD = (Result.PATCHED, Result.CHECKED, Result.REBOOTED)
@@ -315,6 +318,8 @@ def _title(subject: Subject, parts: _Parts) -> str:
         words.append(f"{named} held back")
     stop = f" {parts.stops[0].status}" if parts.stops and parts.stops[0].status else ""
     nothing = "nothing was patched" if parts.stops else "nothing to patch"
+    if subject.run:
+        nothing = _WITHOUT_RECORD.get(subject.run.state, nothing)
     return f"{subject.name}{stop}: {', '.join(words) or nothing}"
 
 

@@ -117,4 +117,4 @@ def _entries(
             yield entry(span.start, span.end, "planned", span.note)
     for run in schedule_run_store.between(tx, schedule.id, since, min(until - TICK, now), MAX_PER_SCHEDULE + 1):
         if run.start_at >= since:
-            yield entry(run.start_at, run.end_at, run.state, run.reason)
+            yield entry(run.start_at, run.end_at, run.public_state, run.reason)

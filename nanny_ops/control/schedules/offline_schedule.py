@@ -80,7 +80,7 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
         raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
     started_at = min(now, max(held.occurrence, parse_stamp(start.started_at)))
     if (schedule := schedule_store.get(tx, held.schedule_id)) is not None:
-        schedule = _advance_if_due(tx, schedule, now)
+        schedule = schedule_run.advance_if_due(tx, schedule, now)
     if order_store.find(tx, order_id) is None:
         lifecycle.create(tx, replace(StoredOrder(**held.draft), team_id=agent.team_id, created_at=started_at))
     order = lifecycle.owned(tx, agent, order_id)
@@ -104,14 +104,9 @@ def _schedules(tx: Tx, agent: HostAgent) -> Iterator[Schedule]:
             yield schedule
 
 
-def _advance_if_due(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
-    due = schedule.due_at is not None and schedule.due_at <= now
-    return schedule_run.advance(tx, schedule, now) if due else schedule
-
-
 def _orders(tx: Tx, agent: HostAgent, schedule: Schedule, now: datetime) -> Iterator[OfflineOrder]:
     """Yield the agent's open orders of the current run, and new ones for the next occurrences."""
-    schedule = _advance_if_due(tx, schedule, now)
+    schedule = schedule_run.advance_if_due(tx, schedule, now)
     drafts = offline_order.drafts(tx, schedule, now, agent.id)
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and run.occurrence is not None:
         for held in offline_schedule_store.filter_by(

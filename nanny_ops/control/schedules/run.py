@@ -18,7 +18,7 @@ from nanny_ops.protocol.text.clock import TICK, stamp
 SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
 #: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
-MISSED = "No control plane ran while the window was open, or the clock jumped over it."
+MISSED = "No control plane ran while the window was open, the clock jumped over it, or a restore has lost the run."
 #: A time that has passed by less than this when it is set means now.
 JUST_NOW = timedelta(minutes=5)
 PASSED = "Its time had already passed when it was set; run the schedule to start now."
@@ -37,6 +37,12 @@ def advance_by_id(tx: Tx, key: str, now: datetime) -> Schedule | None:
         definition.lock(tx, schedule.team_id)
         schedule = schedule_store.get(tx, key)
     return schedule and advance(tx, schedule, now)
+
+
+def advance_if_due(tx: Tx, schedule: Schedule, now: datetime) -> Schedule:
+    """Advance a schedule ahead of the scheduler, with its team locked."""
+    due = schedule.due_at is not None and schedule.due_at <= now
+    return advance(tx, schedule, now) if due else schedule
 
 
 def postpone(tx: Tx, key: str, now: datetime) -> None:

@@ -97,7 +97,7 @@ def _to_run(tx: Tx, run: schedule_run_store.Run) -> ScheduleRun:
         trigger="manual" if run.occurrence is None else "window",
         start=stamp(run.start_at),
         end=stamp(run.end_at),
-        state=cast("RunState", run.state),
+        state=cast("RunState", run.public_state),
         reason=run.reason,
         result=result,
         remarks=remarks,

@@ -10,6 +10,7 @@ from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import leases, lifecycle
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.patching import recovery
+from nanny_ops.control.schedules import lost_run
 from nanny_ops.control.state import Control, State
 from nanny_ops.errors import Forbidden, TargetBusy
 from nanny_ops.protocol.agents.recovery import KnownOrders, LostOrders, RecoveredOrder
@@ -66,7 +67,9 @@ async def find_lost_operations(body: KnownOrders, agent: AsAgent, control: Contr
 @router.post("/api/operations/{operation_id}/recover", responses=ANSWERS)
 async def recover_operation(operation_id: str, body: RecoveredOrder, agent: AsAgent, control: Control) -> AckAnswer:
     """Record a lost order that the agent has begun, so that its result is accepted. Idempotent."""
-    return await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
+    answer = await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
+    await control.database.write(lambda tx: lost_run.correct(tx, operation_id, control.clock()))
+    return answer
 
 
 def to_answer(control: State, reply: leases.Reply) -> AckAnswer:

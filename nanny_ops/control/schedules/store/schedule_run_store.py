@@ -11,6 +11,8 @@ from nanny_ops.control.db.tables.schedule import offline_orders
 from nanny_ops.control.db.tables.schedule import schedule_runs as rows
 from nanny_ops.control.db.transaction import total_of
 
+#: The state of a run whose record a restore has lost.
+LOST = "lost"
 _OF_SCHEDULE = select(rows).where(rows.c.schedule_id == bindparam("key"))
 _OPEN = _OF_SCHEDULE.where(rows.c.is_open)
 _OF_OCCURRENCE = _OF_SCHEDULE.where(rows.c.occurrence == bindparam("start"))
@@ -32,6 +34,11 @@ class Run:
     is_open: bool = False
     reason: str = ""
     order_id: str = ""
+
+    @property
+    def public_state(self) -> str:
+        """Return the state as one of those that released programs know."""
+        return "closed" if self.state == LOST else self.state
 
 
 def add(tx: Tx, run: Run) -> None:

@@ -139,7 +139,7 @@ def test_missed_run_and_run_without_work_each_get_a_report(site: Site, night: Sc
     night.run(3 * HOUR)
     night.now += timedelta(days=1)
     titles = [item["title"] for item in watch(site, night, 60)]
-    assert titles == ["first: 3 patched", "web: nothing to patch", "web missed: nothing was patched"]
+    assert titles == ["first: 3 patched", "web: nothing to patch", "web missed: no patch is on record"]
 
 
 def test_check_reports_guests_with_pending_security_updates(site: Site, night: ScheduledFleet) -> None:

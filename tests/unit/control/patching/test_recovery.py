@@ -15,10 +15,13 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
+from nanny_ops.control.reports import report, subject
+from nanny_ops.control.schedules import lost_run
+from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden, ValidationFailed
 from nanny_ops.protocol.agents.recovery import KnownOrders, RecoveredOrder
 from nanny_ops.protocol.reboot import RebootResult
-from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from tests.fakes.simulated_cluster import SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control import batch_site
@@ -138,3 +141,22 @@ def test_a_window_that_is_played_again_sends_the_same_orders(
         with pytest.raises(Restored):
             night.database.write_now(play)
     assert (played[0], set(played[0].values())) == (played[1], {"apply", "reboot"})
+
+
+@pytest.mark.parametrize("is_agent_first", [False, True])
+def test_a_window_with_a_recovered_order_was_not_missed(night: ScheduledFleet, is_agent_first: bool) -> None:
+    night.add()
+    night.run(4 * 3600)
+    agent = HostAgent(night.jobs[0].order.agent_id, batch_site.TEAM, "pve1")
+    at = parse_stamp(night.runs()[0].start) + timedelta(days=1, minutes=90)
+    night.now += timedelta(days=2)
+    if not is_agent_first:
+        night.run(1)
+    night.database.write_now(lambda tx: recover(tx, at, "restart", agent, agent_id=agent.id))
+    for _ in range(2):
+        night.database.write_now(lambda tx: lost_run.correct(tx, "lost-1", night.now))
+    assert night.states() == ["closed", "closed", "missed"]
+    assert night.show().missed == 1
+    run = night.call(subject.get, night.runs()[1].id)
+    made = night.database.read_now(lambda tx: report.build(tx, run, Settings(), night.now))
+    assert (made.title, made.severity) == ("web: its report is lost", "warning")
