@@ -10,7 +10,7 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import ignored_option, repetition
+from nanny_ops.cli.operator.support import asking_commands, ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
@@ -220,13 +220,12 @@ class NounCommand(TyperCommand):
         self.format_usage(ctx, formatter)
         self.format_help_text(ctx, formatter)
         for explained, named in _help_forms(_groups(self.get_params(ctx))):
-            page = copy.deepcopy(formatter)
-            for title, params in explained.items():
-                _write_section(params, ctx, page, title)
-            if named:
-                _write_names(named, page)
-            if ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN:
+            page = _help_page(explained, named, ctx, formatter)
+            if _fits(page, ctx):
                 break
+        if " ".join(typed_line.path_of(ctx)) in asking_commands.PATHS:
+            longer = _help_page(explained, named, ctx, formatter, with_yes=True)
+            page = longer if _fits(longer, ctx) else page
         formatter.buffer = page.buffer
 
     def invoke(self, ctx: Any) -> Any:
@@ -337,8 +336,23 @@ def _help_forms(groups: Groups) -> Iterator[tuple[Groups, Groups]]:
         yield {"Options": [option for option in common["Options"] if option not in output]}, others | {"Output": output}
 
 
-def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
+def _help_page(explained: Groups, named: Groups, ctx: Any, head: Any, *, with_yes: bool = False) -> Any:
+    page = copy.deepcopy(head)
+    for title, params in explained.items():
+        _write_section(params, ctx, page, title, with_yes=with_yes and title == "Options")
+    if named:
+        _write_names(named, page)
+    return page
+
+
+def _fits(page: Any, ctx: Any) -> bool:
+    return bool(ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN)
+
+
+def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str, *, with_yes: bool = False) -> None:
     rows = [entry(param, ctx) for param in params if not param.hidden]
+    if with_yes:
+        rows.insert(-1, asking_commands.HELP)  # before --help
     if rows:
         with formatter.section(title):
             formatter.write_dl(rows, col_max=26)
