@@ -19,7 +19,7 @@ class LossRequest:
     #: As it would be sent, with its query: ``/api/teams/shop?purge=true``.
     path: Annotated[str, MaxLen(1024)]
     body: dict[str, Any] = field(default_factory=dict, repr=False)
-    #: Keep a copy of what can be brought back; ``undo`` of the losses then names it.
+    #: Keep a copy of what can be brought back. ``undo`` of the losses names that copy, and works only then.
     keep: bool = False
 
 
@@ -51,7 +51,7 @@ class Losses:
 
 @dataclass(frozen=True, kw_only=True)
 class SavedCopy:
-    """An object as it was before it was removed or changed; its content is never shown."""
+    """An object as it was before it was removed or changed; its secrets are never shown."""
 
     id: str
     team_id: str
@@ -59,3 +59,5 @@ class SavedCopy:
     name: str
     created_at: str
     expires_at: str
+    #: In a list: what has changed since, for people.
+    changes: str = ""

@@ -2,10 +2,12 @@
 
 A terminal proves nothing, since a script that is started from one has it too. But only an interactive shell makes each
 command the leader of the foreground process group. Behind ``pct exec`` or ``ssh -t`` the shell cannot be seen.
+A function of that shell, and some other scripts, leave no trace; so the question has a time limit.
 """
 
 import os
 import resource
+import stat
 import sys
 from dataclasses import dataclass
 from itertools import pairwise
@@ -16,6 +18,8 @@ VARIABLE = "TYPED_BY_PERSON"
 SHELLS = frozenset({"bash", "zsh", "fish", "dash", "ash", "sh", "ksh", "mksh", "tcsh", "csh"})
 #: Options of a shell whose value is no script.
 WITH_VALUE = frozenset({"--rcfile", "--init-file", "-o", "-O"})
+#: A shell keeps its own files at this descriptor and above.
+FIRST_OWN_DESCRIPTOR = 10
 #: Children that have ended before this program began were those of a shell that has replaced itself with it.
 _HAD_CHILDREN = resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt > 0
 
@@ -67,7 +71,9 @@ def was_typed(pid: int) -> bool:
             return False
         while parent.name == "sudo":
             job, parent = parent, Process.read(parent.parent)
-        return job.leads_foreground and _is_interactive(parent) and not _has_replaced_script(job, parent)
+        if not (job.leads_foreground and _is_interactive(parent)):
+            return False
+        return not (_has_replaced_script(job, parent) or _is_sourcing(parent))
     except OSError:  # no /proc, or a parent outside this container or of another user
         return False
 
@@ -78,6 +84,18 @@ def _is_interactive(shell: Process) -> bool:
         if not word.startswith("-") and before not in WITH_VALUE:  # a script, or the text of -c
             return False
     return shell.name in SHELLS
+
+
+def _is_sourcing(shell: Process) -> bool:
+    """Look for a sourced file, which zsh and dash keep open; bash reads it at once."""
+    if shell.name not in {"zsh", "dash"}:
+        return False
+    for link in (shell.folder / "fd").iterdir():
+        if int(link.name) >= FIRST_OWN_DESCRIPTOR and not link.lstat().st_mode & stat.S_IWUSR:
+            file = link.readlink()
+            if file.is_file() and file.suffix != ".zwc":  # the compiled functions of zsh stay open
+                return True
+    return False
 
 
 def _has_replaced_script(job: Process, shell: Process) -> bool:

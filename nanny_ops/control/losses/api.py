@@ -3,7 +3,8 @@
 from typing import Annotated, Any
 from urllib.parse import unquote
 
-from fastapi import Body
+from fastapi import Body, Request
+from fastapi.routing import iter_route_contexts
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.console.form import parse
@@ -31,9 +32,18 @@ REFUSED: dict[int | str, dict[str, Any]] = {
 
 @router.post("/losses", responses={403: REFUSED[403]})
 async def preview_losses(
-    body: Annotated[LossRequest, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
+    body: Annotated[LossRequest, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, request: Request
 ) -> Losses:
     """Say what another request would destroy or replace; it is never performed. Needs the role of that request."""
+    if not _has_route(request, body):
+        raise ValidationFailed(
+            f"path: no route below /api takes {body.method} at this path; /openapi.json lists the routes.", field="path"
+        )
+    return await describe(body, person, control)
+
+
+async def describe(body: LossRequest, person: Person, control: State) -> Losses:
+    """Return the losses of a request, and keep its copy if it says so. Raises Forbidden, ValidationFailed."""
     if not unquote(body.path).isprintable():
         raise ValidationFailed("path: must not contain control characters.", field="path")
     now = control.clock()
@@ -44,16 +54,17 @@ async def preview_losses(
         )
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
         return Losses(losses=[], refusal=error.message)
-    if body.keep and found.original:
-        return Losses(losses=await control.database.write(lambda tx: found.keep(tx, now)))
+    if body.keep and (original := found.original):
+        await control.database.write(lambda tx: copies.keep(tx, original, now))
     return Losses(losses=found.losses)
 
 
 @router.get("/saved-copies")
 async def list_saved_copies(person: AsPerson, control: Control, paging: Paging) -> Listed[SavedCopy]:
     """List the copies that the caller's roles may restore, newest first."""
-    found = await control.database.read(lambda tx: copies.listed(tx, person, control.clock()))
-    return paging.of(found[paging.offset :][: paging.limit], len(found))
+    now = control.clock()
+    found, total = await control.database.read(lambda tx: copies.page(tx, person, paging.limit, paging.offset, now))
+    return paging.of(found, total)
 
 
 @router.post("/saved-copies/{copy_id}/restore", responses=REFUSED)
@@ -62,6 +73,14 @@ async def restore_saved_copy(copy_id: str, person: AsPerson, control: Control) -
     restored = await control.database.write(lambda tx: copies.restore(tx, person, copy_id, control.clock()))
     control.bus.wake()
     return restored
+
+
+def _has_route(request: Request, described: LossRequest) -> bool:
+    path = described.path.partition("?")[0]
+    return path.startswith("/api/") and any(
+        described.method in (route.methods or ()) and route.path_regex.match(path)
+        for route in iter_route_contexts(request.app.routes)
+    )
 
 
 async def _draft(control: State, person: Person, request: LossRequest) -> Schedule | None:

@@ -1,6 +1,7 @@
 """Saved copies: kept before an act, encrypted, and restored on request."""
 
 import hmac
+from dataclasses import replace
 from datetime import datetime
 
 import msgspec
@@ -12,6 +13,7 @@ from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.losses.originals import KINDS, Original
 from nanny_ops.control.support import secret_box
 from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.loss import KEPT_DAYS, SavedCopy
 from nanny_ops.protocol.text.clock import stamp
 
@@ -20,37 +22,47 @@ PURPOSE = b"saved copies"
 MAX_NAME = 255
 
 
+def id_of(tx: Tx, original: Original) -> str:
+    """Return the ID of a copy. It follows from the content, so a question can name it before the copy is kept."""
+    return hmac.digest(tx.seal, PURPOSE + msgspec.json.encode(original), "sha256").hex()[:12]
+
+
 def keep(tx: Tx, original: Original, now: datetime) -> str:
-    """Store a copy and return its ID. That follows from the content, so asking again adds no copy."""
-    content = msgspec.json.encode(original)
-    key = hmac.digest(tx.seal, PURPOSE + content, "sha256").hex()[:12]
-    sealed = secret_box.seal(tx, PURPOSE, key, content)
+    """Store a copy, in place of an equal one, and return its ID."""
+    key = id_of(tx, original)
+    sealed = secret_box.seal(tx, PURPOSE, key, msgspec.json.encode(original))
     name = original.name[:MAX_NAME]
     loss_store.put(tx, loss_store.Row(key, original.team_id, original.kind, name, now, sealed))
     return key
 
 
-def listed(tx: Tx, person: Person, now: datetime) -> list[SavedCopy]:
-    """Return the copies for which a person has the role, newest first."""
-    rows = loss_store.of_teams(tx, person.teams, now)
-    return [_to_response(row) for row in rows if row.team_id in person.teams_as(KINDS[row.kind].role)]
+def page(tx: Tx, person: Person, limit: int, offset: int, now: datetime) -> tuple[list[SavedCopy], int]:
+    """Return a page of the copies for which a person has the role, newest first, and the total."""
+    rows, shown = _visible(tx, person, now), []
+    newest: dict[tuple[str, str], Original] = {}
+    for row in rows[: offset + limit]:
+        changes = "Unknown: the copy has another secret_key."
+        whole = loss_store.get(tx, row.id, person.teams, now)
+        if whole and (saved := _open(tx, whole)):
+            changes = _changes(tx, saved, newest.setdefault((saved.kind, saved.id), saved), now)
+        shown.append(replace(_to_response(row), changes=changes))
+    return shown[offset:], len(rows)
 
 
 def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Original]:
     """Return a copy that a person may restore, with its content. Raises NotFound, Forbidden, Conflict."""
     row = loss_store.get(tx, key, person.teams, now)
     if row is None:
-        if newest := next((one for one in listed(tx, person, now) if one.name == key), None):
+        if newest := next((one for one in _visible(tx, person, now) if one.name == key), None):
             raise NotFound(
                 f"Give the id of a copy. For the newest of the {newest.kind} {key}, run 'nanny-ops undo {newest.id}'."
             )
         raise NotFound(f"There is no copy {key[:64]!r}; 'nanny-ops undo' lists those of the last {KEPT_DAYS} days.")
     kind = KINDS[row.kind]
     person.require(row.team_id, kind.role, "patch" if kind.role == "operator" else "admin")
-    content = secret_box.unseal(tx, PURPOSE, row.id, row.sealed)
-    if content is None:
+    if (saved := _open(tx, row)) is None:
         raise Conflict(f"The copy was encrypted with another secret_key; make the {row.kind} anew.")
-    return _to_response(row), msgspec.json.decode(content, type=kind)
+    return _to_response(row), saved
 
 
 def restore(tx: Tx, person: Person, key: str, now: datetime) -> SavedCopy:
@@ -59,6 +71,23 @@ def restore(tx: Tx, person: Person, key: str, now: datetime) -> SavedCopy:
     original.restore(tx, person, now)
     audit.note(tx, "copy.restore", original.id, now, original.team_id, kind=original.kind, name=original.name)
     return shown
+
+
+def _visible(tx: Tx, person: Person, now: datetime) -> list[loss_store.Row]:
+    rows = loss_store.of_teams(tx, person.teams, now)
+    return [row for row in rows if row.team_id in person.teams_as(KINDS[row.kind].role)]
+
+
+def _open(tx: Tx, row: loss_store.Row) -> Original | None:
+    content = secret_box.unseal(tx, PURPOSE, row.id, row.sealed)
+    return None if content is None else msgspec.json.decode(content, type=KINDS[row.kind])
+
+
+def _changes(tx: Tx, saved: Original, newest: Original, now: datetime) -> str:
+    """Say how the object differs from a copy; one that is gone was last as in its ``newest`` copy."""
+    present = saved.read(tx, saved.id)
+    changes = schedule_words.changed_settings(saved.settings(tx, now), (present or newest).settings(tx, now))
+    return " ".join(changes if present else [*changes, saved.gone])
 
 
 def _to_response(row: loss_store.Row) -> SavedCopy:

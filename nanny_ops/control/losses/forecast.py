@@ -2,9 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from datetime import datetime
 
-from nanny_ops.control.db.database import Tx
 from nanny_ops.control.losses import copies
 from nanny_ops.control.losses.describe import access, decisions, notifications, orders, schedules
 from nanny_ops.control.losses.describe.context import Context, Found, command
@@ -61,13 +59,6 @@ class Forecast:
     losses: list[Loss]
     original: Original | None = None
 
-    def keep(self, tx: Tx, now: datetime) -> list[Loss]:
-        """Save the copy, and return the losses with the command that restores it."""
-        if self.original is None:
-            return self.losses
-        undo = command("undo", copies.keep(tx, self.original, now))
-        return [loss if loss.final or loss.undo else replace(loss, undo=undo) for loss in self.losses]
-
 
 def of(context: Context) -> Forecast:
     """Describe a request. Raises what its route would for a missing object or role."""
@@ -77,4 +68,7 @@ def of(context: Context) -> Forecast:
     found = list(DESCRIPTIONS[act](context, *keys))
     losses = [item for item in found if isinstance(item, Loss)]
     original = next((item for item in found if isinstance(item, Original)), None)
-    return Forecast(losses, original if losses else None)
+    if original is None or not losses:
+        return Forecast(losses)
+    undo = command("undo", copies.id_of(context.tx, original))
+    return Forecast([loss if loss.final or loss.undo else replace(loss, undo=undo) for loss in losses], original)

@@ -37,6 +37,8 @@ class Original(ABC):
     kind: ClassVar[str]
     #: The role that may see and restore a copy.
     role: ClassVar[Role] = "admin"
+    #: What a list says of an object that is gone.
+    gone: ClassVar[str] = "Removed."
 
     id: str
     team_id: str
@@ -215,6 +217,11 @@ class TeamKey(Original):
         del person, now
         team_store.change(tx, self.id, ssh_public_key=self.public, ssh_private_key=self.sealed)
 
+    def settings(self, tx: Tx, now: datetime) -> dict[str, str]:
+        """Return the end of the public key, which is its longest word."""
+        del tx, now
+        return {"public key": f"...{max(self.public.split(), key=len)[-8:]}"}
+
 
 @dataclass(frozen=True)
 class Account(Original):
@@ -258,6 +265,7 @@ class Suspect(Original):
     """A held suspect, as the changes that its release makes."""
 
     kind = "suspect"
+    gone = "Released."
     role = "operator"
 
     changes: list[suspect_release.Change]

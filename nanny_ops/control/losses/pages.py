@@ -29,25 +29,34 @@ IN_SIGHT = frozenset({"settings", "address", "events"})
 
 @router.post("/losses")
 async def describe_form(visit: AsVisit) -> Response:
-    """Return the lines of the question for the form whose address is in ``_action``; none if it needs no question."""
+    """Return the lines of the question for the form whose address is in ``_action``; none if it needs no question.
+
+    The copy is kept at once if there is no question, and else by a second request, with ``_agreed``.
+    """
     try:
-        losses = await _losses(visit)
+        is_agreed = "_agreed" in await texts(visit)
+        losses = await _losses(visit, keep=is_agreed)
+        if losses and not _asks(losses):
+            await _losses(visit, keep=True)
     except (NotFound, ValidationFailed):  # the form itself is refused for that, and shows it at its field
         losses = []
-    asks = any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
-    return JSONResponse({"lines": losing_acts.lines(losses) if asks else []})
+    return JSONResponse({"lines": losing_acts.lines(losses) if _asks(losses) else []})
 
 
-async def _losses(visit: Visit) -> list[Loss]:
+def _asks(losses: list[Loss]) -> bool:
+    return any(loss.asks or loss.code not in IN_SIGHT for loss in losses)
+
+
+async def _losses(visit: Visit, *, keep: bool) -> list[Loss]:
     sent = await texts(visit)
     if (form := losing_forms.find(sent.get("_action", ""))) is None:
         return []
     fields = {name: quote(sent.get(name, ""), safe="") for name in ("force", "team_id")}
     method, _, path = form[0].format(*form[1], **fields).partition(" ")
-    request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": True})
+    request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": keep})
     if found := losing_acts.find(request):
         request = replace(request, body=await _body(visit, *found))
-    return (await loss_api.preview_losses(request, visit.person, visit.control)).losses
+    return (await loss_api.describe(request, visit.person, visit.control)).losses
 
 
 async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:

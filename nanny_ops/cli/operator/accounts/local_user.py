@@ -126,7 +126,7 @@ class LocalUsers:
 
     def saved_copies(self, limit: int) -> list[SavedCopy]:
         """Return the copies that can be restored, newest first."""
-        return self.within(lambda tx: copies.listed(tx, self.get_person(tx), now())[:limit])
+        return self.within(lambda tx: copies.page(tx, self.get_person(tx), limit, 0, now())[0])
 
     def restore_copy(self, key: str) -> SavedCopy:
         """Bring an object back as it was. Raises NotFound, Conflict."""
@@ -139,10 +139,13 @@ class LocalUsers:
         """Surround an act with the losses of the request to the API that does the same."""
         request = LossRequest(method=method, path=f"/api/{path}", body=body)
 
-        def describe(tx: Tx) -> list[Loss]:
-            return forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request)).keep(tx, now())
+        def describe(tx: Tx, *, keep: bool) -> list[Loss]:
+            found = forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request))
+            if keep and found.original:
+                copies.keep(tx, found.original, now())
+            return found.losses
 
-        return losses.announced(self.within(describe))
+        return losses.announced_with_copy(lambda keep: self.within(lambda tx: describe(tx, keep=keep)))
 
     def _shown(self, tx: Tx, user: user_store.User, *, ends: bool = False) -> User:
         return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)

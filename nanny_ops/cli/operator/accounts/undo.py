@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.terminal.table import AsJson, print_lines, show, show_one
 
 app = Noun()
-COLUMNS = {"id": "id", "kind": "kind", "name": "name", "as it was": "created_at"}
+COLUMNS = {"id": "id", "kind": "kind", "name": "name", "as it was": "created_at", "changed since": "changes"}
 MAX_LISTED = 200
 
 

@@ -1,6 +1,7 @@
 """The client of all commands. It names the losses of each request, so that no command has to think of it."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, cast
 from urllib.parse import urlencode
 
@@ -27,9 +28,10 @@ class AskingClient(Client):
             method=cast("Any", method),
             path=f"{path}?{urlencode(parts['query'])}" if parts.get("query") else path,
             body={name: value for name, value in body.items() if name not in SECRETS},
-            keep=True,
         )
-        with losses.announced(self._losses_of(request) if losing_acts.find(request) else []):
+        if losing_acts.find(request) is None:
+            return super()._send(method, path, **parts)
+        with losses.announced_with_copy(lambda keep: self._losses_of(replace(request, keep=keep))):
             return super()._send(method, path, **parts)
 
     def _losses_of(self, request: LossRequest) -> list[Loss]:

@@ -36,9 +36,10 @@ function onInput({ target }) {
   }
 }
 
-async function lossesOf(form, submitter) {
+async function lossesOf(form, submitter, isAgreed) {
   const body = new URLSearchParams(new FormData(form, submitter));
   body.set("_action", form.getAttribute("action"));
+  if (isAgreed) body.set("_agreed", "yes");
   try {
     return [...(await (await fetch("/console/losses", { method: "POST", body })).json()).lines];
   } catch {
@@ -46,14 +47,17 @@ async function lossesOf(form, submitter) {
   }
 }
 
-// The control plane says what a form loses; the form is sent only after a yes.
-async function askFirst(form, submitter) {
+// The control plane says what a form loses. After a yes it keeps the copy; if its answer differs then, that is asked too.
+async function askFirst(form, submitter, accepted = "") {
   const action = form.getAttribute("action");
   form.ariaBusy = "true";
-  const lines = await lossesOf(form, submitter);
+  const losses = (await lossesOf(form, submitter, Boolean(accepted))).join("\n\n");
   form.ariaBusy = null;
   if (!form.isConnected || form.getAttribute("action") !== action) return; // the page was refreshed meanwhile
-  if (lines.length && !confirm([`${submitter?.textContent.trim() ?? "Go on"}?`, ...lines].join("\n\n"))) return;
+  if (losses && losses !== accepted) {
+    if (!confirm(`${submitter?.textContent.trim() ?? "Go on"}?\n\n${losses}`)) return;
+    if (!accepted) return askFirst(form, submitter, losses);
+  }
   agreed = form;
   form.requestSubmit(submitter);
   agreed = null;

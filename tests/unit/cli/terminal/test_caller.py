@@ -71,5 +71,9 @@ def test_only_a_command_at_the_prompt_is_a_person(tmp_path: Path) -> None:
     assert dict(zip(LINES, found, strict=True)) == LINES
 
 
+def test_a_file_that_the_shell_is_still_reading_is_a_script(tmp_path: Path) -> None:
+    assert answers(tmp_path, "dash", typed="ask\n. ./script\nask\nexit\n") == [True, False, True]
+
+
 def test_a_command_with_a_terminal_of_its_own_is_no_person(tmp_path: Path) -> None:
     assert answers(tmp_path, "ask") == [False]

@@ -84,6 +84,9 @@ class Site:
 
         return self.control.database.read_now(read)
 
+    def copies(self) -> list[dict[str, str]]:
+        return self.api.get("/api/saved-copies").json()["items"]
+
     def add_snapshot(self) -> None:
         """Give web1 the snapshot of a patch that has ended."""
         order, now = place_patch(self.api), self.control.clock()

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.cli.node import main as node_main
+from nanny_ops.cli.operator.support import asking_commands
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.losses import forecast
 from nanny_ops.control.losses import forms as losing_forms
@@ -141,10 +142,13 @@ def silent_losses(site: Site, story: str) -> dict[str, list[str]]:
     latest = {"soon": f"{site.control.clock().year + 1}-01-01", "key": "A" * 43 + "="}
     for pattern in lines_of(story):
         line = pattern.replace("<", "{").replace(">", "}").format_map(latest)
+        copies = site.copies()
         done = site.run(line, f"{PASSWORD}\n", as_person=True)
         if QUESTION in done.stderr:
             assert done.exit_code == 1, line
             assert site.rows() == before, line
+            assert site.copies() == copies, line
+            assert "--yes" in site.run(f"{line} --help").stdout + site.run(f"{line} --help-all").stdout, line
             done = site.run(line)
         else:
             assert "--yes" in line or not any(loss.final for loss in site.named), line
@@ -175,6 +179,7 @@ def test_every_command_is_run_or_accounted_for() -> None:
     lines = lines_of("\n".join([*STORIES.values(), BY_ROUTE, ON_FILES]))
     changing = [path for path in cli_commands.every() if path.split()[-1] not in cli_commands.READING]
     assert [path for path in changing if not any(f"{line} ".startswith(f"{path} ") for line in lines)] == []
+    assert asking_commands.PATHS - set(changing) == set()
     assert set(node_main.COMMANDS) == set(OF_AGENT.split())
 
 

@@ -16,7 +16,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.windows import window_service
-from nanny_ops.errors import NotFound
+from nanny_ops.errors import NotFound, Unavailable
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.window import WindowRequest
@@ -110,6 +110,58 @@ def test_the_printed_command_makes_the_same_again(site: Site, made: str, ended: 
 def test_an_undo_says_what_it_changes(site: Site, line: str, change: str) -> None:
     site.undo(site.must(*WEEK, ME, line))
     assert site.named[0].text.partition(". ")[2] == change
+
+
+@pytest.mark.parametrize("line", ["schedule remove week", "schedule change week 03:00", "team key --renew --local"])
+def test_a_yes_keeps_the_copy_that_the_question_has_named(site: Site, line: str) -> None:
+    site.must(*WEEK, "team key")
+    before = definitions(site)
+    done = site.run(line, "y\n", as_person=True)
+    assert done.stderr.count(QUESTION) == 1
+    assert definitions(site) != before
+    site.undo(done)
+    assert definitions(site) == before
+
+
+def test_a_person_is_asked_again_if_the_copy_was_not_kept(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fail(*_: object) -> None:
+        raise Unavailable("The disk is full.")
+
+    site.must(ME)
+    monkeypatch.setattr(copies, "keep", fail)
+    assert site.run("notification remove me", "y\nn\n", as_person=True).exit_code == 1
+    assert site.named[-1].code == "unknown"
+
+
+def test_the_console_keeps_the_copy_after_the_yes(site: Site, console: TestClient) -> None:
+    site.must(ME)
+    form = {"_action": "/console/notifications/me/remove"}
+    asked = submit(console, "/console/guests", "/console/losses", **form).json()
+    assert site.copies() == []
+    assert submit(console, "/console/guests", "/console/losses", **form, _agreed="yes").json() == asked
+    assert site.copies()[0]["id"] in asked["lines"][-1]
+
+
+def test_the_list_tells_the_copies_of_an_object_apart(site: Site) -> None:
+    site.must(WEEK[0], "schedule change week 03:00")
+    change = "Time: every day at 03:00 (was: every Saturday at 02:00)."
+    assert [copy["changes"] for copy in site.copies()] == [change]
+    later = site.control.clock() + timedelta(seconds=1)
+    site.control.clock = lambda: later
+    site.must("schedule remove week")
+    assert [copy["changes"] for copy in site.copies()] == ["Removed.", f"{change} Removed."]
+    assert change in site.must("undo").stdout
+
+
+def test_a_request_without_a_route_is_refused(site: Site) -> None:
+    for method, path, status in (
+        ("DELETE", "/api/schedule/week", 422),
+        ("PATCH", "/api/schedules/week", 422),
+        ("DELETE", "schedules/week", 422),
+        ("POST", "/console/schedules/week/delete", 422),
+        ("POST", "/api/schedules/week/pause?until=", 200),
+    ):
+        assert site.api.post("/api/losses", json={"method": method, "path": path}).status_code == status, path
 
 
 def test_an_undo_by_name_is_told_the_id(site: Site) -> None:
