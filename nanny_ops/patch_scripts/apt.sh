@@ -94,11 +94,11 @@ eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferen
     lists Dir::State::lists/d archives Dir::Cache::archives/d marks Dir::State::extended_states/f \
     source_list Dir::Etc::sourcelist/f source_parts Dir::Etc::sourceparts/d preference_parts Dir::Etc::preferencesparts/d \
     keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f \
-    installs_suggests APT::Install-Suggests/b)"
+    source_cache Dir::Cache::srcpkgcache/f installs_suggests APT::Install-Suggests/b)"
 [ -n "${native:=}" ] || fail 100 "apt-config does not report the architecture."
 : "${preferences:=/etc/apt/preferences}" "${lists:=/var/lib/apt/lists/}" "${archives:=/var/cache/apt/archives/}"
 : "${marks:=/dev/null}" "${source_list:=/dev/null}" "${source_parts:=/dev/null}" "${preference_parts:=/dev/null}"
-: "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}"
+: "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}" "${source_cache:=}"
 : "${status:=/var/lib/dpkg/status}"
 database=${status%/*}
 system_lists=$lists

@@ -81,13 +81,15 @@ plan() {
     choose
     : >"$work/plan"
     if all_chosen; then # these versions are known to need nothing else, and apt-get may add nothing to them
+        $dry_run || [ -d "$work/reduced" ] || reduce_indexes 2>/dev/null || drop_reduced
         {
-            [ ! -d "$work/reduced" ] || reduced_options
+            reduced_options
             echo --no-install-recommends
             compose --no-remove
         } >"$work/command"
         cp "$work/all" "$work/simulation"
     elif [ -s "$work/chosen" ] || [ -s "$work/solution" ]; then
+        drop_reduced # a part of the upgrades may need a new package
         # With --auto-remove, only packages that are no longer needed are removed.
         if $autoremove && ! $dist_upgrade; then simulate_words --no-remove; fi
         compose >"$work/command"
@@ -199,8 +201,8 @@ simulate_words() { # an argument for compose; without it, the existing command
 add_knowledge() {
     awk -F '\t' '$2 == "" || $2 != $3' >"$work/steps"
     # shellcheck disable=SC2046 # names and versions hold no blanks
-    remembered apt-cache -c "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
-        >"$work/records" 2>/dev/null </dev/null
+    remembered query_indexes -c "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
+        >"$work/records" 2>/dev/null
     { $dry_run || (cd "$archives" && stat -c '%n %s' -- *.deb); } >"$work/archived" 2>/dev/null
     : >"$work/unpacked"
     awk -F '\t' -v OFS='\t' -v classified="$has_security" -v native="$native" -v unpacked="$work/unpacked" "$awk_security"'

@@ -105,7 +105,7 @@ def test_nothing_is_fetched_or_simulated_twice(guest: Guest) -> None:
 
     assert (guest.patch(), guest.simulations, guest.fetched) == ((0, ALL), 0, [])
     binary = [path.name for path in (guest.root.path / "var/cache/apt").glob("*.bin")]
-    assert binary == ["srcpkgcache.bin"], "the binary cache is left to whoever needs it next"
+    assert binary == [], "the binary cache is left to whoever needs it next"
     assert guest.root.run("apt-cache policy nanny-demo-web").stdout.count(b"http://127.0.0.1") == 1
     assert (guest.check(), guest.simulations, guest.fetched) == ([], 1, [])
 
@@ -119,8 +119,8 @@ def test_a_large_index_is_reduced_and_downloads_are_still_verified(guest: Guest)
 
     assert guest.patch() == (4, without("conf"))
     assert "Hash Sum mismatch" in guest.root.said
-    solved = [call for call in guest.calls if " install " in call or " -s " in call]
-    assert {"/reduced " in call for call in solved} == {True}
+    asked = [call for call in guest.calls if {"install", "-s", "policy", "show"} & set(call.split())]
+    assert {"/reduced " in call for call in asked} == {True}
     assert b"nanny-demo-lib" in guest.root.run("apt-mark showauto").stdout
     known = guest.root.run("apt-cache policy unrelated0 nanny-demo-lib").stdout
     assert b"Candidate: 1\n" in known, "the system's apt still has the whole index"

@@ -24,7 +24,8 @@ SUGGESTS = "installs_suggests=true; echo 'APT::Install-Suggests true;' >>root.co
 def planned(work: Path, offered: dict[str, str], state: str = "") -> list[str]:
     """Return the packages of the plan, where ``app`` and ``curl`` are installed."""
     text = f"{AS_REPOSITORY}{state}\nwrite_configuration; plan >&2; cut -f 1 plan | sort"
-    return on_system(work, {"app": "", "curl": ""}, {"app": "", "curl": ""} | UNRELATED | offered, text)
+    installed = {"app": "", "curl": "Recommends: unrelated2"}
+    return on_system(work, installed, installed | UNRELATED | offered, text)
 
 
 def test_plain_upgrades_are_planned_and_installed_without_unrelated_packages(tmp_path: Path) -> None:
@@ -42,10 +43,11 @@ def test_plain_upgrades_are_planned_and_installed_without_unrelated_packages(tmp
         ({"app": "Recommends: gone | new", "new": "Pre-Depends: lib", "lib": ""}, "", "app curl lib new"),
         ({"app": "Recommends: virtual", "new": "Provides: virtual"}, "", "app curl new"),
         ({"app": "Suggests: new", "new": ""}, SUGGESTS, "app curl new"),
-        ({"new": "Essential: yes\nDepends: lib", "lib": ""}, FULL, "app curl"),
-        ({"app": "Depends: gone"}, "", "curl"),
+        ({"curl": "Recommends: unrelated2\n , new", "new": ""}, "", "app curl new"),
+        ({"app": "Depends: new\nConflicts: curl", "new": ""}, FULL, "app curl new"),
+        ({}, "only_given=true; echo curl >only", "curl"),
         ({}, "ln -s /dev/full reducing", "app curl"),
-        ({}, "reachable_packages() { echo app; false; }", "app curl"),
+        ({}, "installed_records() { false; }", "app curl"),
     ],
 )
 def test_the_whole_indexes_decide_all_else(tmp_path: Path, offered: dict[str, str], state: str, plan: str) -> None:
@@ -53,14 +55,29 @@ def test_the_whole_indexes_decide_all_else(tmp_path: Path, offered: dict[str, st
     assert "reduced" not in (tmp_path / "command").read_text()
 
 
-def test_records_of_other_architectures_and_in_unusual_forms_stay(awk: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("recommended", "calls"), [("unrelated2 (>= 2)", 1), ("unrelated2 (>= 2) | gone", 2)])
+def test_only_another_recommended_package_takes_a_second_simulation(
+    tmp_path: Path, recommended: str, calls: int
+) -> None:
+    counting = "patience() { echo >>calls; echo 0; }"
+    assert planned(tmp_path, {"curl": f"Recommends: {recommended}"}, counting) == ["app", "curl"]
+    assert (tmp_path / "calls").stat().st_size == calls
+
+
+def test_upgrades_beside_one_that_is_kept_back_are_installed_from_reduced_indexes(tmp_path: Path) -> None:
+    assert planned(tmp_path, {"app": "Depends: gone"}) == ["curl"]
+    assert "/reduced\n" in (tmp_path / "command").read_text()
+
+
+def test_the_first_record_and_those_in_unusual_forms_stay(awk: Path, tmp_path: Path) -> None:
     records = [
+        stanza("first", 1, "Size: 1"),
         "Package: libstdc++6\nVersion: 1\nDescription: a\n b\n\n",
         "Version: 1\nPackage: app\n\n",
         "Package:  app \nVersion: 2\n\n",
         "Package: other\nVersion: 1\r\n\r\nPackage: app\r\nVersion: 3\n\n",
     ]
-    (tmp_path / "reachable").write_text("app\n  Depends: libstdc++6:i386\nlibstdc++6:i386\n<virtual>\n")
+    (tmp_path / "status").write_text(stanza("app", 1, "") + stanza("libstdc++6", 1, ""))
     (tmp_path / "index").write_text(stanza("other", 1, "").join(records))
-    call(awk, ("apt_reduced",), 'reachable_records "$work/index" >"$work/result"', tmp_path)
+    call(awk, ("apt_reduced",), 'status=$work/status; installed_records "$work/index" >"$work/result"', tmp_path)
     assert (tmp_path / "result").read_bytes().decode() == "".join(records)
