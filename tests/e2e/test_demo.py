@@ -22,6 +22,7 @@ import pytest
 
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.lab.guests import lxc
+from nanny_ops.protocol.text.clock import now
 from tests.e2e.agent_process import processes_naming
 from tests.support import cli_commands, ordinary_user
 from tests.support.cli_reading import Printed, call
@@ -31,7 +32,7 @@ from tests.support.waiting import until
 
 #: The whole environment, but nothing that would point the demo at another control plane.
 ENVIRON = {key: value for key, value in os.environ.items() if not key.startswith("NANNY")}
-DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "48700"]
+DEMO = [sys.executable, "-m", "nanny_ops.lab.demo", "--port", "0"]
 GOLDEN = ROOT / "tests/golden/cli"
 WRITES = os.environ.get("NANNY_GOLDEN") == "write"
 #: Seconds for the demo's story, on a busy machine.
@@ -81,6 +82,8 @@ class Demo:
 def readme_commands() -> list[str]:
     """Return the commands of ``nanny-ops`` in the README, the setup last, so that no report is due for mailing."""
     blocks = "".join(re.findall(r"(?s)```sh\n(.*?)```", (ROOT / "README.md").read_text()))
+    if f"{now():%a}" == "Sat":  # the README's night must not begin during the test
+        blocks = blocks.replace(" sat ", " wed ")
     lines = sorted(re.findall(r"(?m)^(.*?)nanny-ops (.*)", blocks), key=lambda found: bool(found[0]))
     return [
         shlex.join(shlex.split(line.replace("mail.example.com", "127.0.0.1:9"), comments=True)) for _, line in lines
@@ -278,7 +281,7 @@ def terminal(tmp_path: Path) -> Iterator[SecondTerminal]:
     log = tmp_path / "log"
     with tempfile.TemporaryDirectory(prefix="nanny-test-") as folder, log.open("w") as output:
         user = ordinary_user.make(Path(folder))
-        argv = [*user.prefix, user.python, "-m", "nanny_ops.lab.demo", "--port", "48800"]
+        argv = [*user.prefix, user.python, "-m", "nanny_ops.lab.demo", "--port", "0"]
         process = subprocess.Popen(argv, stdout=output, stderr=output)
         try:
             until(lambda: "Then try" in log.read_text() or process.poll() is not None, "the demo is up", seconds=STORY)

@@ -268,7 +268,8 @@ def the_same_command_upgrades_after_a_backup(site: Site) -> None:
 def schedule_warns_of_a_missing_or_underprivileged_job_token(site: Site) -> None:
     """A schedule warns while the helper has no token, or one that may not make snapshots."""
     site.inside("nanny-ops", "schedule", "remove", "all-guests")  # it runs at the time of day of this test
-    site.inside("nanny-ops", "window", "add", "once", "--cron=0 2 1 1 *", "--duration=2h", "--time-zone=UTC")
+    month = (datetime.now(UTC) + timedelta(days=90)).month  # the window must stay closed
+    site.inside("nanny-ops", "window", "add", "once", f"--cron=0 2 1 {month} *", "--duration=2h", "--time-zone=UTC")
     terms = ("--window=once", f"--vmid={GOOD}", "--apply", "--protect=prefer-snapshot")  # without a backup in its place
     site.inside("nanny-ops", "schedule", "add", "web", *terms)
     site.node.must("rm", JOB_TOKEN)

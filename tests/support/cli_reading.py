@@ -32,7 +32,7 @@ VARYING = {
     # A report names no end within the minute of its start, and the day of an end after midnight.
     r"^DATE, TIME UTC(?: to DATE, TIME UTC)?\.": "DATE, TIME UTC to TIME UTC.",
     r"(?i)\b(?:mon|fri)(?:day)?\b": "WEEKDAY",
-    rf"{_SPAN}(?: {_SPAN})? ago|(?<=  )now(?=  |$)|(?<=hecked )now": "AGO",
+    rf"{_SPAN}(?: {_SPAN})? ago|(?<=[ ,] )now(?=  |$)|(?<=hecked )now": "AGO",
     # Only by chance does an agent see a guest stopped for its rollback.
     r"(?<=running)  +(?:AGO|-)(?=  )": "  SINCE",
     rf"{_SPAN}(?: {_SPAN})?": "SPAN",

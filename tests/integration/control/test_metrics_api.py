@@ -64,7 +64,6 @@ def test_unknown_fields_are_kept(agent: Agent, viewer: httpx.Client) -> None:
         ({"filesystem_info": [FILESYSTEM, {**FILESYSTEM, "total": "big"}]}, "filesystem_info.1.total"),
         ({"block_devices": [{key: BLOCK_DEVICE[key] for key in ("size", "type")}]}, "block_devices.0.name"),
         ({"timestamp": "yesterday"}, "timestamp"),
-        ({"timestamp": stamp(datetime.now(UTC) + timedelta(hours=1))}, "timestamp"),
         ({"timestamp": "0000-00-00T00:00:00Z"}, "timestamp"),
     ],
 )
@@ -75,6 +74,11 @@ def test_a_wrong_field_is_named(agent: Agent, fields: dict[str, Any], path: str)
     assert said["error"] == "validation_error"
     assert said["error_description"].startswith(f"{path}: ")
     assert said["details"]["field"] == path
+
+
+def test_a_timestamp_of_the_next_hour_is_named(agent: Agent) -> None:
+    # No parameter of the test above, since that hour may pass between the collection and the test.
+    test_a_wrong_field_is_named(agent, {"timestamp": stamp(datetime.now(UTC) + timedelta(hours=1))}, "timestamp")
 
 
 @pytest.mark.rows("G0-ME-01", "G0-ME-02")

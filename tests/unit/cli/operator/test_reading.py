@@ -29,6 +29,7 @@ def test_a_flaw_is_seen_on_either_stream(text: str, flaws: list[str]) -> None:
     ("one", "other"),
     [
         ("db1  now        -", "db1  1 h 4 min ago  -"),
+        ("ok, 2 rolled back first, now  All guests", "ok, 2 rolled back first, 1 min ago  All guests"),
         ("Tue 29 Dec, 12:58 UTC", "Fri 1 Jan, 00:03 UTC"),
         ("on Monday, 2027-01-04", "on Friday, 2027-11-10"),
         ("0 %  34.8 MiB (7 %)", "12 %  552 KiB (0 %)"),
