@@ -376,6 +376,11 @@ class RolloutTarget:
     #: From its patch, its reboot and the later probes; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
 
+    @property
+    def is_left_broken(self) -> bool:
+        """Return whether all its steps have succeeded, but it has lost a function that no rollback brought back."""
+        return self.state == "succeeded" and self.verdict is not None and self.verdict.has_lasting_loss
+
 
 @dataclass(frozen=True, kw_only=True)
 class RingStatus:

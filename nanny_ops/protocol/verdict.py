@@ -409,7 +409,12 @@ class TargetVerdict:
     @property
     def tone(self) -> Tone:
         """Return its colour."""
-        return TONES[self.level]
+        return "bad" if self.has_lasting_loss else TONES[self.level]
+
+    @property
+    def has_lasting_loss(self) -> bool:
+        """Return whether a loss has outlasted its rollback. The level hides that, since no update is at fault."""
+        return self.reason("loss_stays") is not None
 
     def reason(self, *codes: str) -> VerdictReason | None:
         """Return its first reason with one of these codes."""

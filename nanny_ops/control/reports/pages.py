@@ -77,4 +77,5 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
     counts = [f"{number:,} {result}" for result, number in Counter(item.result for item in targets).items()]
     ends = [after_tries.without_way(verdict_of(item)) for item in targets]
     words = dict.fromkeys([*counts, *verdicts.remarks(ends)])
-    return ListedResult(verdicts.TONES[verdicts.worst(verdicts.count(ends))], ", ".join(words))
+    tone = verdicts.TONES[verdicts.worst(verdicts.count(ends))]
+    return ListedResult("bad" if any(end.has_lasting_loss for end in ends) else tone, ", ".join(words))

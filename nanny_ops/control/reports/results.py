@@ -219,7 +219,7 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
     held = [one.name for one in search.held] if search else []
     noted = notes.of(report, rebooted=rebooted, rechecked=rechecked, explained=held) if is_kept else {}
     noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
-    if _verdict(facts).reason("loss_stays"):  # its last check has compared it with a state that had the loss
+    if _verdict(facts).has_lasting_loss:  # its last check has compared it with a state that had the loss
         noted.pop("checked", None)
     only_counts = patch is not None and (
         reason == patch.reason or bool(facts.kept and search and search.stop != "obstacle")

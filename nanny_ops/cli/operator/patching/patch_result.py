@@ -81,6 +81,8 @@ def _headline(ending: Ending) -> str:
     done = _done(order)
     if ending.rebooted:
         done += " and rebooted" if order.outcome == Outcome.OK else "; rebooted"
+    if verdict and verdict.has_lasting_loss:
+        return f"{done}, but it needs repair"
     return done + (_BUT.get(verdict.level, "") if verdict else "")
 
 

@@ -15,6 +15,7 @@ from nanny_ops.cli.terminal.table import (
     Column,
     Extra,
     age,
+    is_window,
     moment,
     print_lines,
     printable,
@@ -28,7 +29,7 @@ from nanny_ops.client import Client
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.patch_batch import Skipped
-from nanny_ops.protocol.rollout import FINAL_STATES, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.rollout import FINAL_STATES, MAX_TARGETS, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
 from nanny_ops.protocol.verdict import DOWN
 
 PLANNED: dict[str, Column] = {
@@ -135,7 +136,7 @@ def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     show_one(summary, as_json=False)
     print()
     show([asdict(ring) for ring in rollout.rings], RINGS, as_json=False)
-    if notable := _targets_in(client, rollout, "failed", "missed", "running"):
+    if notable := _left_broken(client, rollout) + _targets_in(client, rollout, "failed", "missed", "running"):
         print()
         show_targets(rollout, notable)
 
@@ -160,6 +161,7 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     # The reason of a halt names the failures.
     failed = [] if rollout.state == "halted" else _targets_in(client, rollout, "failed", "missed")
     lines = [f"{_target_label(target)}: {_reason(target) or target.outcome or target.state}" for target in failed]
+    lines += [f"{_target_label(target)} is left broken. {_reason(target)}" for target in _left_broken(client, rollout)]
     marked = [f"{number} {level}" for level, number in rollout.verdict_counts.items() if level in {*DOWN, "warning"}]
     if marked:
         lines.append(f"Verdicts: {', '.join(marked)}.")
@@ -180,6 +182,13 @@ def _targets_in(client: Client, rollout: Rollout, *states: str) -> list[RolloutT
     return [target for state in present for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)]
 
 
+def _left_broken(client: Client, rollout: Rollout) -> list[RolloutTarget]:
+    if "warning" not in rollout.verdict_counts:
+        return []
+    succeeded = client.rollout_targets(rollout.id, MAX_TARGETS, state="succeeded")
+    return [target for target in succeeded if target.is_left_broken][:MAX_LISTED]
+
+
 def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
     """Print targets, each with its last order."""
     rows = [
@@ -188,12 +197,18 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
             "where": _target_label(target),
             "ring": rollout.rings[target.ring].name,
             "order": [*target.orders.values()][-1:],
-            "state": ", ".join([target.state, *(target.verdict.marks() if target.verdict else ())]),
+            "state": _state(target),
             "reason": _reason(target),
         }
         for target in targets
     ]
     show(rows, TARGETS, as_json=False)
+
+
+def _state(target: RolloutTarget) -> str:
+    """Return the state with the marks of the verdict; a pipe gets only the states that the API has."""
+    state = "left broken" if target.is_left_broken and is_window() else target.state
+    return ", ".join([state, *(target.verdict.marks() if target.verdict else ())])
 
 
 def _reason(target: RolloutTarget) -> str:

@@ -1,0 +1,31 @@
+"""A target whose loss has outlasted its rollback is ``succeeded`` for programs, but not for people."""
+
+from datetime import datetime
+
+import pytest
+from fastapi.testclient import TestClient
+
+from nanny_ops.cli.operator.patching import order
+from nanny_ops.cli.operator.rollouts import rollout
+from nanny_ops.control.db.tables.proxmox import guests
+from tests.unit.control.activity.test_repairs import said
+from tests.unit.control.notifications.test_report_ends import ALL, KeepsItsLoss
+from tests.unit.control.schedules.site import HOUR
+
+
+@pytest.mark.usefixtures("order_command")
+def test_its_rollout_shows_it_as_broken(console: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(rollout, "connect", order.connect)
+    database = console.app.state.control.database
+    database.write_now(lambda tx: tx.connection.execute(guests.delete()))  # their ids are needed
+    sim = KeepsItsLoss(database, now, {"shop": ALL})
+    sim.publish(*ALL)
+    sim.guests["shop"].broken_by = {("shop", 2)}
+    sim.schedule(searches=True)
+    sim.run(6 * HOUR)
+    key = sim.runs()[-1].rollout_id
+    assert sim.targets(key)["shop"].state == "succeeded"
+    page = console.get(f"/console/rollouts/{key}").text
+    assert (">left broken<" in page, ">succeeded<" in page) == (True, False)
+    assert "It has lost a function" in said(f"rollout show {key}")
+    assert "shop is left broken." in said(f"rollout show {key} --watch")
