@@ -179,6 +179,8 @@ def age(stamp: str | None, present: Callable[[], datetime] = now) -> str:
     seconds = (present() - parse_stamp(stamp)).total_seconds()
     if abs(seconds) < 60:
         return "now"
+    if -seconds > duration.UNITS["d"] and is_window():  # or 72 hours would be "in 2 d" a second later
+        seconds = round(seconds / 3600) * 3600
     span = duration.describe(abs(seconds), 1)
     return f"{span} ago" if seconds > 0 else f"in {span}"
 

@@ -125,7 +125,7 @@ def _describe(event: event_store.Event) -> str:
     elif event.kind == "guest.migrated":
         more = f"from {detail['from']} to {detail['to']}"
     else:
-        more = detail.get("outcome") or ""
+        more = (detail.get("outcome") or "").replace("_", " ")
     return f"{record['object']}: {CHANGES[event.kind]} {more}".rstrip()
 
 

@@ -298,7 +298,11 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     clusters = _with_status(fleet.clusters, "unknown")
     for cluster in clusters[:FIRST_FEW]:
         title = f"Quorum of cluster {short(cluster['cluster_name'])} is unknown"
-        yield Item("unknown", NODES, title, "No agent reports it.", cluster["updated_at"])
+        detail = "No agent reports it."
+        healthy = {one.agent_id for one in fleet.agents if one.cluster == cluster["id"] and one.condition == "healthy"}
+        if healthy - {cluster["agent_id"]}:
+            detail = f"The agent on {short(cluster['agent_hostname'])} no longer reports it; another will take over."
+        yield Item("unknown", NODES, title, detail, cluster["updated_at"])
     yield from _more(clusters, "unknown", NODES, "unknown clusters")
 
     if nodes := _with_status(fleet.nodes, "unknown"):

@@ -242,13 +242,15 @@ def end_of_life(view: FleetView, args: Check) -> ToolResult:
 def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResult:
     found = packages_of(view, args.machines(view), args.packages)
     unmarked = {target for target, packages in found.items() if any(item.security is None for item in packages)}
+    pending = {target: len(packages) for target, packages in found.items()}
     if security:
         found = {target: [item for item in packages if item.security] for target, packages in found.items()}
     verdicts: list[Verdict] = []
     for target, packages in sorted(found.items(), key=lambda pair: -len(pair[1])):
         is_sure = is_scanned(view, target) and not view.upkeep[target].kept.is_inconclusive
         known = packages or (is_sure and not (security and target in unmarked))
-        verdicts.append((target, bool(packages) if known else None, _target_row(view, target, packages, args)))
+        row = {"updates": pending[target], **_target_row(view, target, packages, args)}
+        verdicts.append((target, bool(packages) if known else None, row))
     subject = f"pending {'security ' if security else ''}updates" + (
         f" of {join_first(args.packages)}" if args.packages else ""
     )
@@ -269,7 +271,8 @@ def _updates(view: FleetView, args: UpdateCheck, *, security: bool) -> ToolResul
     left = [
         f"{target.name}: {view.upkeep[target].left}" for target in found if found[target] and _has_left(view, target)
     ]
-    return extend(result, " ".join([f"Updates found: {total}.", *left[:3]]), updates=total)
+    noun = "Security updates" if security else "Updates"
+    return extend(result, " ".join([f"{noun} found: {total}.", *left[:3]]), updates=total)
 
 
 def _has_left(view: FleetView, target: Target) -> bool:
@@ -281,7 +284,6 @@ def _target_row(view: FleetView, target: Target, packages: Sequence[Package], ar
     names = [f"{item.name} {item.installed} -> {item.candidate}" if args.packages else item.name for item in packages]
     fixes, is_unrated = sum(bool(item.security) for item in packages), any(item.security is None for item in packages)
     return {
-        "updates": len(packages),
         "security": None if is_unrated and not fixes else fixes,
         "packages": join_first(names, 3),
         "dry_run": minute(looked_at),

@@ -58,6 +58,12 @@ def test_age_is_formatted_as_relative_time(stamp: str | None, told: str) -> None
     assert age(stamp, lambda: datetime(2026, 1, 31, 2, tzinfo=UTC)) == told
 
 
+@pytest.mark.parametrize(("is_terminal", "told"), [(True, "in 3 d"), (False, "in 2 d")])
+def test_people_do_not_lose_a_day_by_a_minute(is_terminal: bool, told: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(table, "is_window", lambda: is_terminal)
+    assert age("2026-02-03T01:59:00Z", lambda: datetime(2026, 1, 31, 2, tzinfo=UTC)) == told
+
+
 def test_moments_and_flags_are_plain() -> None:
     assert (moment("2026-01-31T02:00:00.123Z"), moment(None)) == ("2026-01-31 02:00:00", "")
     assert [flag(value) for value in (1, 0, None)] == ["yes", "no", ""]

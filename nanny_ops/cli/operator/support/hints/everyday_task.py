@@ -193,6 +193,7 @@ TASKS = (
         "mute silence ack dismiss",
         {"silence a problem": "finding mute FINDING", "see the problems": "finding list"},
     ),
+    Task("seen acknowledge", {"take a guest's item off the overview": "status --seen GUEST"}, marks="--seen"),
     Task("retry again rerun redo", {"patch a guest again": "patch GUEST", "see what is held back": "hold list"}),
     Task(
         "dist-upgrade do-release-upgrade trixie bookworm",

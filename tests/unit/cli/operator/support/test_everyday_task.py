@@ -48,6 +48,7 @@ def test_a_line_that_would_be_refused_is_not_suggested(root: Any, line: str) -> 
         ("schedule change demo --exclude mail1 --until friday", "guest exclude GUEST --until 2027-01-31"),
         ("schedule exclude demo mail1", "guest exclude GUEST --until 2027-01-31"),
         ("app update web1", "patch GUEST --updaters"),
+        ("seen db1", "status --seen GUEST"),
         ("apps --host web1", "updates"),
         ("heartbeat add alive", "notification add NAME --heartbeat"),
         ("notify add https://a.example", "notification add NAME"),

@@ -25,6 +25,15 @@ def test_unchecked_guests_are_unknown_and_not_fine(console: TestClient) -> None:
     assert "Nothing needs attention" not in page
 
 
+def test_another_agent_is_awaited_for_the_quorum_after_a_revoke(console: TestClient, now: datetime) -> None:
+    database = console.app.state.control.database
+    database.write_now(lambda tx: agent_store.change(tx, "a2", last_seen=now))
+    database.write_now(lambda tx: agent_store.change(tx, "a1", status="revoked"))
+    assert "The agent on pve1 no longer reports it; another will take over." in console.get("/console").text
+    database.write_now(lambda tx: agent_store.change(tx, "a2", status="revoked"))
+    assert "another will take over" not in console.get("/console").text
+
+
 def test_overview_shows_lost_quorum_full_storage_and_an_offline_agent(
     console: TestClient, fleet: TestClient, now: datetime
 ) -> None:
