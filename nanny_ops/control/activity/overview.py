@@ -115,7 +115,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     by_id = present.find(tx, person, history, holds, now)
     by_id, others = failures.merge(by_id, history.machines, order_history.with_names(tx, failed))
     states = sorted(by_id.values(), key=lambda state: state.rank)
-    unseen = [state for state in states if not seen.is_seen(tx, state)]
+    marked = seen.among(tx, states)
+    unseen = [state for state in states if state.machine.id not in marked]
     halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
     is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
     return Overview(
@@ -131,7 +132,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         waits=_waits(tx, person),
         history=history,
         states=unseen,
-        seen=[state for state in states if seen.is_seen(tx, state)],
+        seen=[state for state in states if state.machine.id in marked],
         failures=others[:MAX_SHOWN],
         failure_count=len(others) + count - len(failed),
         last_day=activity_store.count_by_status(tx, last_day),

@@ -49,6 +49,11 @@ class TargetDetail:
     orders: list[NamedOrder]
     repair: NeededRepair | None
 
+    @property
+    def others_on_hold(self) -> int:
+        """Return the number of its held packages that are known to be no security fixes."""
+        return sum(row.security is False and self.is_held(row.name) for row in self.packages)
+
     def is_held(self, package: str) -> bool:
         """Return whether one of the holds matches a package, an application or an image."""
         return any(first_match(package, [row.package]) or stands_for(row.package, package) for row in self.holds)

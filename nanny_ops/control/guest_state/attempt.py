@@ -1,6 +1,6 @@
 """The end of one attempt to patch a machine, in one word. A patch with its reboot, checks and tries is one attempt."""
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
 from typing import NamedTuple
@@ -10,6 +10,7 @@ from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.guest_state import store
 from nanny_ops.control.guest_state.store import Machine, Patch, Planned
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.store import failure_history_store
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.verdict import PASSED
 
@@ -53,6 +54,8 @@ class Attempt(NamedTuple):
     #: The name under which its rollout knows the machine, where that was read.
     planned_name: str = ""
     is_flawless: bool = False
+    #: The patch from which it was read; after tries, ``order_id`` is the first one.
+    patch_id: str = ""
 
 
 class Machines:
@@ -92,7 +95,7 @@ def of_patches(
             attempt = Attempt(machine, patch.created_at, of_target(target), first, parent_id, target.name)
         elif parent_id in rollout_ids:
             attempt = attempt._replace(mark=_after_all(mark), is_flawless=True)
-        found.append(attempt)
+        found.append(attempt._replace(patch_id=patch.id))
     return found
 
 
@@ -108,7 +111,16 @@ def last(tx: Tx, machines: Machines, patches: Sequence[Patch]) -> dict[str, Atte
 def last_of(tx: Tx, teams: Collection[str], ids: Collection[str]) -> dict[str, Attempt]:
     """Return the last patch of each guest of a page, however old that is."""
     machines = Machines(tx, teams)
-    return last(tx, machines, store.last_patches_of(tx, [machines.by_id[key] for key in ids if key in machines.by_id]))
+    patches = store.last_patches_of(tx, [machines.by_id[key] for key in ids if key in machines.by_id])
+    undone = failure_history_store.undone_patches(tx, teams)
+    return {key: in_hindsight(one, undone) for key, one in last(tx, machines, patches).items()}
+
+
+def in_hindsight(one: Attempt, undone: Mapping[tuple[str, str], Collection[str]]) -> Attempt:
+    """Return an attempt as rolled back if it had passed, and its patch is among those that an admin has ``undone``."""
+    if one.mark == Mark.PATCHED and one.patch_id in undone.get(one.machine.place, ()):
+        return one._replace(mark=Mark.ROLLED_BACK)
+    return one
 
 
 def of_target(target: Planned) -> Mark:
@@ -116,7 +128,7 @@ def of_target(target: Planned) -> Mark:
     if not target.verdict:
         return Mark.SKIPPED if target.state == "skipped" else Mark.RUNNING
     verdict = patch_verdict.read(target.verdict)
-    if verdict.level == "degraded" or verdict.reason("loss_stays"):
+    if verdict.level == "degraded" or verdict.has_lasting_loss:
         return Mark.BROKEN
     if verdict.level == "unknown":
         return Mark.UNKNOWN

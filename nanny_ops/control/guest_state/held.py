@@ -5,10 +5,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.control.patching.failure import held_suspects, held_versions
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
@@ -50,3 +52,17 @@ def find(
         if row.name in held:
             fixes[key].add(row.name)
     return HeldUpdates(updates=dict(updates), fixes={key: len(some) for key, some in fixes.items()})
+
+
+def count_others(tx: Tx, entries: Collection[Entry], holds: ChosenHolds) -> dict[str, int]:
+    """Return the number of held packages that are known to be no security fixes, by the ids of a few guests."""
+    counts = {}
+    for team_id in {entry.guest.team_id for entry in entries}:
+        suspects = Suspects.of_team(tx, team_id)
+        guests = [entry.guest for entry in entries if entry.guest.team_id == team_id]
+        places = {guest.id: (guest.scope, f"{guest.kind}:{guest.vmid}") for guest in guests}
+        names = {key: {*holds.of(key).others, *dict(suspects.packages(place))} for key, place in places.items()}
+        pending = package_store.pending_named(tx, team_id, {name for some in names.values() for name in some})
+        for key, place in places.items():
+            counts[key] = sum(row.security is False and row.name in names[key] for row in pending.get(place, ()))
+    return counts

@@ -3,16 +3,19 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from datetime import date, datetime, time, timedelta
+from itertools import product
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.guest_state import attempt, store
 from nanny_ops.control.guest_state.attempt import Attempt, Machines, Mark
 from nanny_ops.control.guest_state.store import Machine, Rollout
+from nanny_ops.control.patching.store import failure_history_store
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
+from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.verdict import PASSED
 
@@ -48,11 +51,13 @@ class History:
         #: The attempts of rollouts that have no order.
         self.omitted = [*self._not_reached(), *self._not_planned()]
         decisive = {key for target in self._irregular if (key := target.orders.get("patch"))}
+        self._undone = failure_history_store.undone_patches(tx, teams)
+        decisive.update(*self._undone.values())
         patches = store.last_and_failed_patches(tx, teams, self.since, decisive)
         failed = self._attempts([patch for patch in patches if patch.level not in PASSED or patch.id in decisive])
         #: Without the runs that have not taken place, which tell no machine from another.
         self.troubles = [one for one in (*failed, *self.omitted) if one.mark.is_trouble]
-        #: The last patch of each machine that has had one.
+        #: The last patch of each machine that has had one, as it has ended; an admin may have undone it since.
         self.last = attempt.last(tx, self.machines, patches)
 
     def of(self, tx: Tx, some: Sequence[Machine]) -> list[Attempt]:
@@ -85,7 +90,8 @@ class History:
         return run.order_id in self._rollouts or (schedule is not None and schedule.definition.policy.mode == "apply")
 
     def _attempts(self, patches: Sequence[store.Patch]) -> list[Attempt]:
-        return attempt.of_patches(self.machines, patches, self._rollouts, self._irregular)
+        found = attempt.of_patches(self.machines, patches, self._rollouts, self._irregular)
+        return [attempt.in_hindsight(one, self._undone) for one in found]
 
     def _not_reached(self) -> Iterator[Attempt]:
         """Yield the targets of rollouts that have got no patch."""
@@ -115,24 +121,47 @@ class History:
                             yield Attempt(one, run.start_at, mark, parent_id=rollout.id)
 
     def _not_run(self, tx: Tx, some: Sequence[Machine]) -> Iterator[Attempt]:
-        """Yield the attempts of runs that had no plan, by what their schedules select today; the run is the parent."""
-        places, now = {machine.place for machine in some}, self._now
+        """Yield the attempts of runs that had no plan, by a plan of that time; the run is the parent."""
         for schedule in self._schedules.values():
-            runs = [run for run in self.runs if run.schedule_id == schedule.id and run.state in NOT_RUN]
-            if not runs:
-                continue
-            chosen = [
-                one
-                for one in schedule_forecast.targets(tx, schedule.team_id, schedule.definition)
-                if one.place in places
-            ]
-            guests = [one.guest for one in chosen if one.guest]
-            idle = {guest.id for guest in guests if guest.status == "stopped"}
-            idle.update(left_alone.excluded(tx, self.teams, now), left_alone.of_guests(tx, [one.id for one in guests]))
-            for run in runs:
-                for machine in filter(None, (self.machines.at(one.place, run.start_at) for one in chosen)):
-                    mark = Mark.SKIPPED if machine.id in idle else NOT_RUN[run.state]
+            runs = [run for run in self.runs if run.schedule_id == schedule.id]
+            plans = [self._rollouts[run.order_id] for run in runs if run.order_id in self._rollouts]
+            wanted: dict[str, dict[str, bool]] = {}
+            for run, machine in product((run for run in runs if run.state in NOT_RUN), some):
+                if machine.known_since > run.start_at:
+                    continue
+                key = _nearest_plan(plans, schedule, run, machine)
+                if key not in wanted:
+                    wanted[key] = self._wanted_by(tx, key, some) if key else self._wanted_today(tx, schedule, some)
+                if machine.id in wanted[key]:
+                    mark = NOT_RUN[run.state] if wanted[key][machine.id] else Mark.SKIPPED
                     yield Attempt(machine, run.start_at, mark, parent_id=run.id)
+
+    def _wanted_by(self, tx: Tx, rollout_id: str, some: Sequence[Machine]) -> dict[str, bool]:
+        """Return whether a rollout was to patch them, by the ids of the machines that its plan has selected."""
+        left_out = {one.machine.id: one.mark != Mark.SKIPPED for one in self.omitted if one.parent_id == rollout_id}
+        states = store.target_states(tx, rollout_id, some)
+        return left_out | {one.id: True for one in some if states.get(one.place, "skipped") != "skipped"}
+
+    def _wanted_today(self, tx: Tx, schedule: Schedule, some: Sequence[Machine]) -> dict[str, bool]:
+        """Return the same for a run that would begin now."""
+        places = {one.place for one in schedule_forecast.targets(tx, schedule.team_id, schedule.definition)}
+        chosen = [one for one in some if one.place in places]
+        idle = {*left_alone.excluded(tx, self.teams, self._now), *left_alone.of_guests(tx, [one.id for one in chosen])}
+        if not schedule.definition.policy.start_stopped:
+            idle.update(one.id for one in chosen if one.is_stopped)
+        return {one.id: one.id not in idle for one in chosen}
+
+
+def _nearest_plan(plans: Sequence[Rollout], schedule: Schedule, run: Run, machine: Machine) -> str:
+    """Return the id of the last rollout before a run, or else of the next; empty without any.
+
+    An earlier one tells nothing if the machine is newer, or if the schedule was changed in between.
+    """
+    since = machine.known_since
+    if schedule.updated_at <= run.start_at:
+        since = max(since, schedule.updated_at)
+    earlier = [one.id for one in plans if since <= one.created_at <= run.start_at]
+    return earlier[-1] if earlier else next((one.id for one in plans if one.created_at > run.start_at), "")
 
 
 def _in_run(mark: Mark, rollout: Rollout, run: Run) -> Mark:

@@ -67,7 +67,9 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
             found[told.attempt.machine.id] = _of_entry(told)
     for undone in undone_fixes.find(tx, person.teams, history.machines, holds):
         other = found.get(undone.machine.id)
-        if other is None or other.tone == "ok":
+        last = history.last.get(undone.machine.id)
+        # The entry of a flawless patch tells only of this rollback, and would stay seen after the next one.
+        if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
     for repair in repairs.needed(tx, person.teams):
         if machine := history.machines.by_id.get(repair.target_id):
@@ -104,7 +106,7 @@ def _of_entry(told: Told) -> State:
         or (attempt.mark == Mark.FAILED and item.tone == "bad")
     ):
         tone = "bad"
-    is_restored = is_undone and not (entry.needs_repair or verdict.reason("loss_stays"))
+    is_restored = is_undone and not (entry.needs_repair or verdict.has_lasting_loss)
     lines = list(_in_the_past(told, item.lines)) if is_restored and not entry.end else item.lines
     if attempt.machine.is_stopped and is_undone:
         lines = ["It is stopped now.", f"After its patch: {lines[0]}", *lines[1:]]

@@ -12,9 +12,10 @@ from nanny_ops.control.guest_state.present import State
 from nanny_ops.errors import Conflict, NotFound
 
 
-def is_seen(tx: Tx, state: State) -> bool:
-    """Return whether nothing has happened to a machine since its item was marked."""
-    return state.causes <= store.seen(tx, state.machine)
+def among(tx: Tx, states: Sequence[State]) -> set[str]:
+    """Return the ids of the machines to which nothing has happened since their items were marked."""
+    marked = store.seen(tx, [state.machine for state in states])
+    return {state.machine.id for state in states if state.causes.issubset(marked.get(state.machine.place, ()))}
 
 
 def version(states: Sequence[State]) -> str:

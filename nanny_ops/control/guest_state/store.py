@@ -194,6 +194,14 @@ def irregular(tx: Tx, rollout_ids: Collection[str], *, warnings: bool) -> list[P
     ]
 
 
+def target_states(tx: Tx, rollout_id: str, some: Collection[Machine]) -> dict[tuple[str, str], str]:
+    """Return the states of a few machines in a rollout, by their places."""
+    query = select(*rollout_targets.c["scope", "target", "state"]).where(
+        rollout_targets.c.operation_id == rollout_id, rollout_targets.c.target.in_({one.target for one in some})
+    )
+    return {(scope, target): state for scope, target, state in tx.connection.execute(query)}
+
+
 def runs_since(tx: Tx, teams: Collection[str], since: datetime) -> list[Run]:
     """Return the runs of all schedules, oldest first."""
     query = select(schedule_runs).where(schedule_runs.c.team_id.in_(teams), schedule_runs.c.end_at >= since)
@@ -213,7 +221,7 @@ def put_seen(tx: Tx, machine: Machine, causes: Collection[str]) -> None:
         tx.connection.execute(update(upkeep).where(own).values(body=body | mark))
 
 
-def seen(tx: Tx, machine: Machine) -> set[str]:
-    """Return what :func:`put_seen` has stored."""
-    status = patch_status_store.find(tx, *machine.place)
-    return set(status.body.get(SEEN, ())) if status else set()
+def seen(tx: Tx, some: Collection[Machine]) -> dict[tuple[str, str], list[str]]:
+    """Return what :func:`put_seen` has stored, by place."""
+    found = patch_status_store.get_many(tx, {one.team_id for one in some}, [one.place for one in some])
+    return {place: status.body.get(SEEN, []) for place, status in found.items()}

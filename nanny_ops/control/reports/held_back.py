@@ -119,7 +119,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
-        if request.by_hand and not (own.damage or own.loss):  # its own line names what it has left
+        if request.by_hand and not (own.damage or own.loss or own.undone):  # its own line names what it has left
             continue
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
@@ -152,8 +152,8 @@ def _loss(name: str, named: str, loss: Damage, since: datetime) -> ReportItem:
 
 
 def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
-    """Return the applications and images that a target leaves after its own failures."""
-    versions = [version for version in own.search.held if not is_for_package_manager(version[0])]
+    """Return the applications and images that a target leaves after its own failures, or an admin's rollback."""
+    versions = [version for version in dict.fromkeys(own.held) if not is_for_package_manager(version[0])]
     listed = held_suspects.of_teams(tx, [target.team_id]) if versions else []
     offered = {(one.package, one.version) for one in listed if target.place in one.targets}
     return [PlannedPackage(name=one[0], old_version="", version=one[1]) for one in versions if one in offered]

@@ -19,8 +19,9 @@ from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
-from nanny_ops.control.guest_state import attempt, repairs
+from nanny_ops.control.guest_state import attempt, held, repairs
 from nanny_ops.control.http.page import Paging
+from nanny_ops.control.patching.chosen_holds import ChosenHolds
 from nanny_ops.protocol.text.clock import stamp_optional
 
 router = make_router("/console/guests")
@@ -50,12 +51,13 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
     entries = await all_guests(visit, rated=query.needs_updates)
     found = guest_search.find(entries, query)
     shown = found[paging.offset : paging.offset + paging.limit]
-    shown, usage, care, patches = await visit.control.database.read(
+    shown, usage, care, patches, on_hold = await visit.control.database.read(
         lambda tx: (
             shown if query.needs_updates else guest_search.rate(tx, shown, visit.now),
             guest_search.usage_of(tx, shown),
             guest_search.care_of(tx, shown),
             attempt.last_of(tx, visit.person.teams, [entry.guest.id for entry in shown]),
+            held.count_others(tx, shown, ChosenHolds(tx, visit.person.teams, visit.control.settings, visit.now)),
         )
     )
     needed = await visit.control.database.read(lambda tx: repairs.needed(tx, visit.person.teams))
@@ -66,6 +68,7 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
         usage=usage,
         care=care,
         patches=patches,
+        on_hold=on_hold,
         broken={repair.target_id for repair in needed},
         homes=homes,
         listed=listed,

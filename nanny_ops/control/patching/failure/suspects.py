@@ -28,6 +28,8 @@ from nanny_ops.protocol.updater import as_package, is_application
 
 #: A version that has broken so many targets is held on all, even though some target runs it well.
 WIDESPREAD = 3
+#: Built once, since the overview asks for that of each guest several times.
+_NO_HISTORY = FailureHistory()
 
 
 class Suspects:
@@ -57,7 +59,7 @@ class Suspects:
 
     def of(self, place: Place) -> FailureHistory:
         """Return the failure history of a target; an empty one if it has none."""
-        return self.histories.get(place) or FailureHistory()
+        return self.histories.get(place, _NO_HISTORY)
 
     def on(self, place: Place, versions: Iterable[Version]) -> list[Version]:
         """Return those of the versions that a target leaves."""

@@ -27,6 +27,7 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.failure_history_store import UNDONE_PATCHES
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
@@ -98,6 +99,8 @@ def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
             gone = [one for one in _unnoticed(tx, status, patch) if (one.name, one.version) in pending | unasked]
             patches[number] = replace(patch, ignored=[*patch.ignored, *sorted(_versions(gone))])
             undone += gone
+            if gone:
+                _mark_undone(tx, order, [patch])
     if installed and not spec.script_id:  # the list of an own script need not have real versions
         patches.append(RecentPatch(order.id, order.finished_at or now, sorted(installed & pending)))
     _store(tx, order, patches)
@@ -112,7 +115,9 @@ def after_rollback(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: da
     _store(tx, rollback, [patch for patch in patches if patch.ended_at < snapshot_at])
     if rollback.parent_id is not None:
         return
-    undone = [one for patch in patches if patch.ended_at >= snapshot_at for one in _unnoticed(tx, status, patch)]
+    later = [patch for patch in patches if patch.ended_at >= snapshot_at]
+    _mark_undone(tx, rollback, later)
+    undone = [one for patch in later for one in _unnoticed(tx, status, patch)]
     package.remember_undone(tx, rollback, [one for one in undone if is_for_package_manager(one.name)], now)
     _hold(tx, rollback, undone, now)
 
@@ -126,6 +131,12 @@ def _unnoticed(tx: Tx, status: Upkeep | None, patch: RecentPatch) -> list[Packag
         return []
     ignored = set(patch.ignored)
     return [one for one in _changes(tx, patch.order_id) if (one.name, one.version) not in ignored]
+
+
+def _mark_undone(tx: Tx, order: StoredOrder, patches: Sequence[RecentPatch]) -> None:
+    if patches and (status := _status(tx, order)) is not None:
+        ids = list(dict.fromkeys([*status.body.get(UNDONE_PATCHES, ()), *(patch.order_id for patch in patches)]))
+        patch_status_store.put(tx, replace(status, body={**status.body, UNDONE_PATCHES: ids[-MAX_PATCHES:]}))
 
 
 def _hold(tx: Tx, order: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:

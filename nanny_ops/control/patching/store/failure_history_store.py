@@ -13,6 +13,8 @@ from nanny_ops.control.patching.store.offered_store import CHUNK, Version
 
 #: The key in the body of a patch status.
 KEY = "setback"
+#: That of the ids of the patches that an admin has undone. They outlast the holds, and so the failure history.
+UNDONE_PATCHES = "undone_patches"
 
 
 def of_team(tx: Tx, team_id: str) -> dict[tuple[str, str], dict[str, Any]]:
@@ -20,6 +22,15 @@ def of_team(tx: Tx, team_id: str) -> dict[tuple[str, str], dict[str, Any]]:
     has_one = upkeep.c.body[KEY]["order_id"].as_string().is_not(None)
     query = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(upkeep.c.team_id == team_id, has_one)
     return {(scope, target): body for scope, target, body in tx.connection.execute(query)}
+
+
+def undone_patches(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], list[str]]:
+    """Return the ids of the patches that an admin has undone, by scope and target."""
+    ids = upkeep.c.body[UNDONE_PATCHES]
+    query = select(upkeep.c.scope, upkeep.c.target, ids).where(
+        upkeep.c.team_id.in_(teams), ids.as_string().is_not(None)
+    )
+    return {(scope, target): some for scope, target, some in tx.connection.execute(query)}
 
 
 def installed_on(tx: Tx, team_id: str, versions: Collection[Version]) -> dict[Version, set[tuple[str, str]]]:

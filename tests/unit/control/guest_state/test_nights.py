@@ -1,12 +1,17 @@
 """The table of the last twelve weeks."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
+import pytest
+
+from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.guest_state import nights, seen
+from nanny_ops.control.schedules import schedule_service
+from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.overview import overview_of
-from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet, schedule_request
 
 
 def table(fleet: ScheduledFleet, **settings: Any) -> dict[str, dict[int, str]]:
@@ -37,6 +42,35 @@ def test_each_night_has_its_mark_and_troubled_guests_come_first(night: Scheduled
     newcomer = guests.update().filter_by(name="web2").values(created_at=night.now)
     night.database.write_now(lambda tx: tx.connection.execute(newcomer))
     assert table(night)["web2"] == {}
+
+
+@pytest.mark.parametrize(("change", "missed"), [("before", ["db1"]), ("after", ["web1", "web2"])])
+def test_a_missed_run_has_the_guests_of_its_time(night: ScheduledFleet, change: str, missed: list[str]) -> None:
+    key, other = night.add(), schedule_request(select={"names": ["db1"]})
+    night.run(6 * HOUR)
+    if change == "before":
+        night.call(schedule_service.change, key, other)
+    night.now += timedelta(days=1)
+    night.run(0)
+    night.call(schedule_service.change, key, other)
+    assert sorted(name for name, cells in table(night).items() if cells.get(1) == "missed") == missed
+
+
+@pytest.mark.parametrize("is_ordered", [True, False])
+def test_an_undone_patch_stays_rolled_back_after_its_hold(database: Database, now: datetime, is_ordered: bool) -> None:
+    fleet = PackagedFleet(database, now, {"wiki": ["app"], "git": ["app"]})
+    fleet.publish("app")
+    fleet.schedule()
+    fleet.run(6 * HOUR)
+    if is_ordered:
+        fleet.roll_back("wiki")
+    else:
+        fleet.guests["wiki"].has["app"] = 1
+        fleet.check()
+    fleet.publish("app")
+    fleet.run(7 * DAY)
+    assert table(fleet) == {"wiki": {31: "rolled back", 7: "patched"}, "git": {31: "patched", 7: "patched"}}
+    assert nights.in_words(overview_of(fleet).history) == "2 runs; rolled back: wiki"
 
 
 def test_a_run_across_midnight_is_one_night_in_the_zone_of_its_schedule(night: ScheduledFleet) -> None:

@@ -7,8 +7,10 @@ from fastapi.testclient import TestClient
 
 from nanny_ops.cli.operator.fleet import status
 from nanny_ops.cli.operator.patching import order
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.guest_state import seen
+from nanny_ops.protocol.logic import careful
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.support.operator_client import sign_in_as, submit
 from tests.support.overview import overview_of
@@ -61,6 +63,22 @@ def test_a_security_fix_that_the_admin_has_undone_needs_attention(sim: PackagedF
         sim.publish("libssl")
         sim.order("shop")
     assert "An admin has rolled back libssl 2." not in said("status")
+
+
+def test_the_report_of_a_patch_by_hand_tells_of_the_admins_rollback(sim: PackagedFleet, console: TestClient) -> None:
+    sim.publish("cart")
+    key = sim.start(**careful.by_hand(["shop"], {"names": ["shop"]}, {}, reboots=False))
+    sim.run(3600)
+    assert "Nothing needs attention" in console.get(f"/console/reports/{key}").text
+    sim.roll_back("shop")
+    report = console.get(f"/console/reports/{key}").text
+    assert "1 item needs attention" in report
+    assert "An admin has rolled back cart 3, libssl 2." in report
+    assert [state.title for state in overview_of(sim).states] == ["shop: 1 security fix held back"]
+    sim.check()
+    sim.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=sim.now))
+    listed = console.get("/console/guests").text
+    assert [f">{words}<" in listed for words in ("rolled back", "1 held back", "1 other")] == [True, True, False]
 
 
 def test_the_list_of_guests_shows_a_rollback_after_a_dry_run(sim: PackagedFleet, console: TestClient) -> None:
