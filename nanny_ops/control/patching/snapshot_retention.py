@@ -40,9 +40,9 @@ def with_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> Patc
     """Return a patch with the limits for its job."""
     if vmid is None or spec.mode != "apply" or not spec.protect.endswith("snapshot"):
         return spec
-    if prune_store.is_switched_off(tx):
-        return replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
     earlier = _earlier(tx, agent, vmid)
+    if prune_store.is_switched_off(tx) or _of_late_failures(tx, earlier, agent.id):
+        return replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
     if earlier and _allows_prune(tx, agent):
         ages = [_hours_until_expiry(row) for row in earlier]
     else:  # each refused removal puts an expiry off, so only the ordered ages ever end
@@ -53,11 +53,16 @@ def with_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> Patc
 
 
 def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: datetime) -> list[str]:
-    """Name the snapshots that a good patch at ``start`` removes by its count, although they have not expired."""
-    count = options.snapshot_keep
-    if count is None or count == ANY_COUNT or prune_store.is_switched_off(tx):
+    """Name the snapshots that a good patch at ``start`` removes early by its count, or that stop its removals."""
+    count = ANY_COUNT if options.snapshot_keep is None else options.snapshot_keep
+    if (count == ANY_COUNT and _allows_prune(tx, agent)) or prune_store.is_switched_off(tx):
         return []
-    removable = _removable(tx, _earlier(tx, agent, vmid), agent.id)
+    earlier = _earlier(tx, agent, vmid)
+    if spared := [row.name for row in _of_late_failures(tx, earlier, agent.id)]:
+        return [f"Patches remove no snapshot while the way back from a failure is kept: {join_names(spared)}."]
+    if count == ANY_COUNT:
+        return []
+    removable = _removable(tx, earlier, agent.id)
     surplus = max(0, len(removable) + 1 - count)  # the new one counts too
     names = [row.name for row in removable[:surplus] if row.expires_at is None or row.expires_at > start]
     if not names:
@@ -101,6 +106,14 @@ def _hours_until_expiry(row: Snapshot) -> int:
     if row.expires_at is None:
         return ANY_AGE
     return ceil((row.expires_at - (row.made_at or row.created_at)) / timedelta(hours=1))
+
+
+def _of_late_failures(tx: Tx, rows: Sequence[Snapshot], agent_id: str) -> list[Snapshot]:
+    """Return the unused ways back from patches that failed after their jobs, as at the reboot.
+
+    The node takes them for snapshots of good patches. It removes the oldest first, so no limit spares only these.
+    """
+    return _removable(tx, [row for row in rows if row.state == "kept" and row.expires_at is None], agent_id)
 
 
 def _removable(tx: Tx, rows: Sequence[Snapshot], agent_id: str) -> list[Snapshot]:

@@ -72,6 +72,20 @@ def test_a_second_patch_gets_limits_that_spare_the_first_snapshot(fleet: TestCli
     assert limits(fleet) == (ANY_COUNT, ANY_AGE)
 
 
+@pytest.mark.parametrize(("operations", "count"), [(["patch"], None), (["patch"], 1), (["patch", "prune"], 1)])
+def test_no_job_removes_the_unused_way_back_from_a_failed_reboot(
+    fleet: TestClient, now: datetime, operations: list[str], count: int | None
+) -> None:
+    policy = PolicyReport(file="policy.toml", operations=operations)
+    write(fleet, lambda tx: policies.ingest(tx, HostAgent("a1", TEAM, "pve1"), policy, now))
+    finish(fleet, patch := place(fleet), "nanny-1")
+    write(fleet, lambda tx: snapshot_store.keep_of_order(tx, patch))
+    assert "a failure is kept: nanny-1." in planned(fleet, snapshot_keep=count)
+    assert limits(fleet, snapshot_keep=count) == (ANY_COUNT, ANY_AGE)
+    change(fleet, "nanny-1", state="rolled_back")
+    assert limits(fleet, snapshot_keep=count) != (ANY_COUNT, ANY_AGE)
+
+
 def test_a_postponed_expiry_counts_only_where_a_prune_can_follow(fleet: TestClient, now: datetime) -> None:
     finish(fleet, place(fleet, snapshot_max_age_hours=96), "nanny-1")
     change(fleet, "nanny-1", made_at=now, expires_at=now + timedelta(days=10))
