@@ -4,7 +4,9 @@ from collections.abc import Collection
 from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from functools import partial
+from typing import Any
 
+from nanny_ops.control.accounts import audit
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import stored_exclusion
 from nanny_ops.control.guests.store import record_store, word_store
@@ -65,15 +67,32 @@ class Words:
         """Make a word hold for a guest; return the guest with it."""
         if not word:
             return guest
-        for hold in word.holds:
-            word_store.copy_hold(self._tx, hold, guest.id)
         for choice in word.choices:
             word_store.rewrite(self._tx, choice, partial(_with_guest, choice, guest))
+            self._audit_choice(choice, guest)
+        for hold in word.holds:
+            hold_id = word_store.copy_hold(self._tx, hold, guest.id)
+            terms = {"package": hold.package, "scope": "guest", "object": guest.id, "reason": hold.reason}
+            self._audit("exception.create", hold_id, guest, **terms)
         self._read()
         if word.exclusion is None:
             return guest
         record_store.put_exclusion(self._tx, guest.id, asdict(word.exclusion))
+        terms = {"reason": word.exclusion.reason, "expires_at": word.exclusion.expires_at or ""}
+        self._audit("guest.exclude", guest.id, guest, name=guest.name, vmid=guest.vmid, **terms)
         return replace(guest, exclusion=asdict(word.exclusion))
+
+    def audit_new_vmid(self, guest: Record) -> None:
+        """Log the schedules that follow a guest to its new VMID; ``schedule_numbers`` changes them in several steps."""
+        for choice in self._choices:
+            if guest.id in choice.guests.guest_ids:
+                self._audit_choice(choice, guest)
+
+    def _audit_choice(self, choice: Choice, guest: Record) -> None:
+        self._audit("schedule.change", choice.schedule_id, guest, name=choice.schedule_name, fields=choice.part)
+
+    def _audit(self, action: str, resource: str, guest: Record, **detail: Any) -> None:
+        audit.note(self._tx, action, resource, self._now, self._team_id, **detail, carried_to=guest.label)
 
     def _read(self) -> None:
         self._holds = word_store.active_holds(self._tx, self._team_id, self._now)

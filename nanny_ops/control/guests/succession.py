@@ -108,6 +108,8 @@ def _may_affect_word(guest: Recognised) -> bool:
 def _of_guest(tx: Tx, words: Words, record: Record, found: Recognised) -> Iterator[Change]:
     verdict = found.decision.identity
     if found.before is not None:
+        if found.before.vmid != record.vmid:
+            words.audit_new_vmid(record)
         # A name or a tag may have carried a word. A tag that is missing without a restore was removed on purpose.
         tags = found.before.signs.tags if verdict is Identity.SET_BACK else record.signs.tags
         word = words.on(replace(record, signs=replace(found.before.signs, tags=tags)))

@@ -28,6 +28,7 @@ class Hold:
     scope: HoldScope
     object: str
     package: str
+    reason: str
 
 
 @dataclass(frozen=True)
@@ -44,18 +45,19 @@ class Choice:
 
 def active_holds(tx: Tx, team_id: str, now: datetime) -> list[Hold]:
     """Return a team's holds for guests and for tags."""
-    query = select(*holds.c["id", "scope", "object", "package"]).filter_by(team_id=team_id, removed_at=None)
+    query = select(*holds.c["id", "scope", "object", "package", "reason"]).filter_by(team_id=team_id, removed_at=None)
     query = query.where(
         holds.c.scope.in_(("guest", "group")), holds.c.expires_at.is_(None) | (holds.c.expires_at > now)
     )
     return [Hold(*row) for row in tx.connection.execute(query.order_by(holds.c.package, holds.c.id))]
 
 
-def copy_hold(tx: Tx, hold: Hold, guest_id: str) -> None:
-    """Give a guest a hold of its own with the terms of another hold."""
+def copy_hold(tx: Tx, hold: Hold, guest_id: str) -> str:
+    """Give a guest a hold of its own with the terms of another hold; return its id."""
     row = tx.connection.execute(select(holds).filter_by(id=hold.id)).one()
     own = {"id": f"exception-{uuid.uuid4()}", "scope": "guest", "object": guest_id}
     tx.connection.execute(insert(holds), {**row._mapping, **own})
+    return own["id"]
 
 
 def choices(tx: Tx, team_id: str) -> list[Choice]:

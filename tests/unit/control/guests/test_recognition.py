@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.accounts.store import audit_store, team_store
 from nanny_ops.control.activity import order_history
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet import left_alone, selection
@@ -108,6 +108,10 @@ class Home(Site):
         events = self.database.read_now(lambda tx: event_store.after(tx, 0, 1000))
         return [event.payload["record"] for event in events if event.kind == "guest.notice"]
 
+    def audited(self):
+        rows = self.database.read_now(lambda tx: audit_store.after(tx, audit_store.Filter(teams=[TEAM]), 0))
+        return sorted(row.action for row in rows if "carried_to" in row.detail)
+
     def verdicts(self):
         return [record["detail"]["verdict"] for record in self.notices()]
 
@@ -192,6 +196,7 @@ def test_restore_beside_the_original_gets_the_word_with_one_warning(home, name, 
     home.all_say()
     home.all_say()
     assert home.word_on(114) == home.word_on(104) == EVERYTHING
+    assert home.audited() == ["exception.create", "guest.exclude", "schedule.change", "schedule.change"]
     assert home.verdicts() == [verdict]
     assert rule.severity(home.notices()[0]) == "warning"
     text = home.database.read_now(lambda tx: event_text.describe(tx, TEAM, home.notices()[0]))
@@ -413,3 +418,11 @@ def test_an_undo_follows_a_guest_that_was_renamed(home):
     for undo in undos:
         undo()
     assert (home.takes("with", 101), home.takes("without", 101)) == (True, False)
+
+
+@pytest.mark.parametrize(("vmid", "actions"), [(104, []), (114, ["schedule.change", "schedule.change"])])
+def test_schedules_that_follow_a_guest_to_another_vmid_are_audited(home, vmid, actions):
+    home.destroy(104)
+    home.put(vmid, "db", 4)
+    home.all_say()
+    assert home.audited() == actions
