@@ -21,7 +21,7 @@ MAX_SERVICES, MAX_ITEMS = 256, 32
 WHY_LEFT = {
     "current": "up to date",
     "pinned": "pinned to a digest",
-    "built": "built locally",
+    "built": "built locally, or Docker has not recorded its pull",
     "portainer": "managed by Portainer",
     "docker_run": "started by docker run",
     "swarm": "managed by Swarm",

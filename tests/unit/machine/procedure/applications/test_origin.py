@@ -28,12 +28,13 @@ def pulled_from(*repositories: str) -> dict[str, Any]:
     ("name", "identity", "is_pulled"),
     [
         ("caddy", pulled_from("docker.io/library/caddy"), True),
+        ("caddy:2", pulled_from("docker.io/library/caddy"), True),
         ("caddy", BUILD, False),
         ("mine", pulled_from("docker.io/library/caddy"), False),
         ("git.example:3000/shop/app", BUILD | pulled_from("git.example/shop/old", "git.example/shop/app"), True),
         ("other.example/shop/app", pulled_from("git.example/shop/app"), False),
     ],
-    ids=["pulled", "built", "renamed", "built and pushed", "of another registry"],
+    ids=["pulled", "another tag", "built", "renamed", "built and pushed", "of another registry"],
 )
 def test_the_engines_identity_tells_the_origin_without_a_further_call(
     tmp_path: Path, name: str, identity: dict[str, Any], is_pulled: bool
