@@ -15,6 +15,7 @@ from nanny_ops.machine.interface.frame import SCRIPT_CAP
 from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan
 from nanny_ops.machine.interface.update_verbs import ConfirmUpdate, EndUpdate, StageUpdate, SwitchUpdate
 from nanny_ops.machine.interface.verbs import (
+    DrainJob,
     Job,
     KeySignature,
     PruneJob,
@@ -28,6 +29,7 @@ from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import prune, rollback
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.diagnosis import Scope
+from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.prune import Doomed
 from nanny_ops.protocol.release_upgrade import OPERATION as RELEASE_UPGRADE
@@ -506,3 +508,12 @@ def test_a_dry_run_starts_no_guest_outside_the_times(tmp_path: Path) -> None:
     authorizer = make(tmp_path, 'times = ["sat"]')
     authorizer.authorize(replace(JOB, vmid=101, plan=Plan()))
     assert "no guest is started" in refused(authorizer, replace(JOB, vmid=101, plan=Plan(start_stopped=True)))[1]
+
+
+def test_a_drain_moves_only_guests_that_the_policy_allows(tmp_path: Path) -> None:
+    authorizer = make(tmp_path, 'operations = ["drain"]\ntargets = ["host", "101"]')
+    spec = DrainSpec(action="evacuate", maintenance_id="m-1", guests=[101])
+    job = DrainJob(job_id="op-1", spec=spec, timeout_seconds=60)
+    assert authorizer.authorize(job) == job
+    with pytest.raises(VerbRefused, match="the target 102"):
+        authorizer.authorize(replace(job, spec=replace(spec, guests=[101, 102])))

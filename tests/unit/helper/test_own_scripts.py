@@ -7,8 +7,13 @@ import pytest
 
 from nanny_ops.machine.interface.plan import HookScript, Plan
 from nanny_ops.machine.interface.verbs import RollbackJob
+from nanny_ops.machine.trust import shipped_script
 from nanny_ops.patch_scripts import shipped
+from nanny_ops.protocol.agents.policy import no_command_probes
+from nanny_ops.protocol.probe import Probe
 from tests.unit.helper.test_authorizer import APPLY, JOB, KEYS, make, refused
+
+pytestmark = pytest.mark.safeguard
 
 STRICT = "own_scripts = []\n"
 TRUSTED = [f"{KEYS[0]} control-plane"]
@@ -61,3 +66,12 @@ def test_pinned_scripts_still_apply(tmp_path: Path) -> None:
 def test_a_guest_is_still_rolled_back_on_order(tmp_path: Path) -> None:
     job = RollbackJob(job_id="op-2", vmid=101, snapshot="nanny-1", operation_id="op-1", timeout_seconds=60)
     assert make(tmp_path, STRICT, TRUSTED).authorize(job) == job
+
+
+def test_a_shipped_script_gets_no_probe_that_is_a_command(tmp_path: Path) -> None:
+    authorizer = make(tmp_path, STRICT, TRUSTED)
+    assert authorizer.authorize(replace(APT, plan=Plan(probes=[Probe(kind="services")]))).plan.probes
+    job = replace(APT, plan=Plan(probes=[Probe(kind="command", argv=["true"])]))
+    assert refused(authorizer, job)[0] == "refused"
+    # The helper's check of signatures refuses it first; that of the policy must not depend on this.
+    assert shipped_script.refusal(authorizer.policy(), job) == no_command_probes("101")

@@ -300,3 +300,16 @@ def test_a_locked_clone_is_not_destroyed_while_a_task_runs(
     monkeypatch.setattr(node.root, "get", with_task)
     assert "is still running" in node.supervise().reason
     assert node.others() == [clone]
+
+
+@pytest.mark.safeguard
+def test_the_lock_of_a_guest_without_our_snapshot_stays(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.snapshot(VMID, "mine")
+    node.die_at(lambda _at, name: name == "task vzclone")
+    node.reboot("pve1")
+    node.original.snapshots = {"mine": node.original.snapshots["mine"]}
+    node.state.update(VMID, hostname="other")
+    node.run_remover()
+    assert node.original.lock == "disk"
+    assert node.others() == []

@@ -7,10 +7,13 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.errors import SnapshotImpossible
+from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.state import snapshot as lab_snapshot
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult, PruneJob, RollbackJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
@@ -235,3 +238,14 @@ def test_the_state_on_a_share_counts_although_a_dead_one_has_stopped_the_search(
     media.database("app/library.db").close()
     media.answers["find-state"] = ended(124, f"{media.mount}/app/library.db\n".encode())
     assert media.patch(media.migrate).outcome is Outcome.UNHEALTHY
+
+
+def test_a_rollback_that_dies_halfway_names_a_way_out_that_works(media: Media, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as dying:
+        dying.setattr(lab_snapshot, "roll_back_volumes", Mock(side_effect=Refusal(500, "unexpected status")))
+        assert media.patch().outcome is Outcome.ROLLBACK_FAILED
+    assert media.guest.lock == "rollback"
+    name = media.report.protection.name
+    assert f"'pct unlock {VMID}', 'nanny-ops snapshot rollback {name}' and 'pct start {VMID}'" in media.told
+    media.node.pve.state.update(VMID, lock=None)
+    assert media.roll_back(guards_state=False).outcome == "ok"
