@@ -120,13 +120,16 @@ def prune(
     guest: Guest = "",
     agent: InAgent = "",
     cluster: InCluster = "",
-    older_than: Older = None,
-    keep: Annotated[int | None, typer.Option(min=0, help="Newest snapshots to keep per guest.")] = None,
+    older_than: Annotated[int | None, duration("Remove all older than this.", "--older-than", unit="h")] = None,
+    keep: Annotated[int | None, typer.Option(min=0, help="Remove all but a guest's newest N, however young.")] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only list what would be removed.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless all are removed.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Remove snapshots of nanny-ops by age or count; by default as configured."""
+    """Remove snapshots of nanny-ops by age or count; by default as configured.
+
+    With both limits, a snapshot is removed if it exceeds either.
+    """
     if dry_run and watch:
         raise SettingsError("With --dry-run nothing is ordered that could be watched.")
     with connect() as client:

@@ -28,10 +28,14 @@ def remove_snapshots(context: Context) -> Found:
     """Describe a removal of snapshots, by its dry run."""
     limits = prune.Retention(context.settings.snapshot_keep, context.settings.snapshot_max_age_hours)
     request = replace(context.body(PruneRequest), dry=True)
-    orders = prune.place(context.tx, context.person, request, limits, context.now)[0].orders
+    pruning, _ = prune.place(context.tx, context.person, request, limits, context.now)
+    orders = pruning.orders
     if names := [f"{order.guest}: {name}" for order in orders for name in order.snapshots]:
         guests = named([order.guest for order in orders], "guest")
         text = f"This deletes {counted(len(names), 'snapshot')} of {guests}."
+        if pruning.keep and pruning.older_than_hours:
+            age, count = counted(pruning.older_than_hours, "hour"), counted(pruning.keep, "newer one")
+            text += f" A snapshot goes if it is older than {age}, and at any age if its guest has {count}."
         yield Loss(code="snapshots", text=text, names=names, final=True)
 
 

@@ -8,11 +8,13 @@ from typing import Any
 
 import pytest
 from fastapi.testclient import TestClient
+from sqlalchemy import update
 
 from nanny_ops.cli.node import main as node_main
 from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.schema import METADATA
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
 from nanny_ops.control.windows import window_service
@@ -201,6 +203,14 @@ def test_yes_skips_the_question_but_not_the_loss(site: Site, line: str) -> None:
     done = site.run(line, as_person=True)
     assert done.exit_code == 0
     assert "web1" in site.named[0].names
+
+
+def test_a_prune_by_age_and_count_says_that_either_limit_removes(site: Site) -> None:
+    site.add_snapshot()
+    aged = update(METADATA.tables["snapshots"]).values(made_at=site.control.clock() - timedelta(days=2))
+    site.control.database.write_now(lambda tx: tx.connection.execute(aged))
+    said = site.must("snapshot prune --older-than 1d --keep 3").stderr
+    assert "older than 24 hours, and at any age if its guest has 3 newer ones." in said
 
 
 def test_a_dry_run_and_a_refused_command_name_no_loss(site: Site) -> None:
