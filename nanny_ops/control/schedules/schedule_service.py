@@ -12,6 +12,7 @@ from nanny_ops.control.schedules import conflict, offline_order, own_window, wor
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import run as schedule_run
 from nanny_ops.control.schedules.run import SCHEDULES, advance
+from nanny_ops.control.schedules.span import skipped_start
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import definition, local_time, occurrence
@@ -124,11 +125,16 @@ def remove(tx: Tx, person: Person, key: str, now: datetime) -> None:
 def pause(tx: Tx, person: Person, key: str, until: str, now: datetime) -> Schedule:
     """Pause a schedule until a given time, or until it is resumed. Raises Forbidden, NotFound, ValidationFailed."""
     schedule = SCHEDULES.get_to_change(tx, person, key)
-    end = local_time.parse_time(until, occurrence.load(tx, schedule.window_id).zone, "until") if until else None
+    occurrences = occurrence.load(tx, schedule.window_id)
+    end = local_time.parse_time(until, occurrences.zone, "until") if until else None
     if end is not None and end <= now:
         raise ValidationFailed(f"until: {stamp_optional(end)} has passed; name a later time, or none.", field="until")
     if schedule.paused_until != (end or INDEFINITELY):
-        schedule = schedule_store.change(tx, schedule, paused_until=end or INDEFINITELY, skip_at=None)
+        paused = replace(schedule, paused_until=end or INDEFINITELY)
+        skip_at = skipped_start(schedule, occurrences, now)
+        if skipped_start(paused, occurrences, now) != skip_at:  # the skip must not move on to another run
+            skip_at = None
+        schedule = schedule_store.change(tx, schedule, paused_until=paused.paused_until, skip_at=skip_at)
         SCHEDULES.log(tx, schedule, "pause", "paused", now, until=stamp_optional(end) or "")
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None:
         offline_order.stop(tx, run, "The schedule was paused.", now)

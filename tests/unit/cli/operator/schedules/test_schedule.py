@@ -238,6 +238,13 @@ def test_each_answer_begins_with_the_rhythm_and_a_misleading_name_gets_a_warning
     assert "Its name says" not in changed.stderr
 
 
+@pytest.mark.parametrize("until", ["2026-01-31T01:59", "2026-02-02"])
+def test_a_pause_neither_undoes_a_skip_nor_moves_it_to_a_later_run(run: Run, until: str) -> None:
+    run("add sat 02:00 --name wiki")
+    run("skip patch-night")
+    assert "The next run is on Saturday, 2026-02-07" in run(f"pause patch-night --until {until}").stdout
+
+
 def test_a_schedule_is_added_steered_and_run_in_few_lines(run: Run) -> None:
     assert run("add sat 02:00 --name wiki").stdout == ADDED
     assert [run(f"{verb} patch-night").stdout for verb in ("skip", "pause", "resume")] == [
