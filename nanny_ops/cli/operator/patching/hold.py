@@ -6,6 +6,7 @@ from collections import Counter
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import timedelta
+from fnmatch import fnmatchcase
 from operator import attrgetter
 from typing import Annotated, Any
 
@@ -31,13 +32,14 @@ from nanny_ops.cli.terminal.table import (
     show_one,
 )
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.errors import Conflict, Forbidden, NotFound, SettingsError
 from nanny_ops.protocol.package_exception import PackageException
-from nanny_ops.protocol.package_name import stands_for
+from nanny_ops.protocol.package_name import is_for_package_manager, stands_for
 from nanny_ops.protocol.text.clock import now, stamp
 
 #: Holds that agree in these differ only in their reason or their end.
 SUBJECT = attrgetter("team_id", "package", "version", "scope", "tag", "agent_id", "guest_id")
+PLACE = attrgetter("scope", "tag", "agent_id", "guest_id")
 
 
 class HoldGroup(NounGroup):
@@ -64,7 +66,7 @@ def _hold_ids(client: Client, typed: str, where: str) -> list[str]:
         return [_unnamed(typed, active)]
     there = _held_for(client, named, where) if where else named
     if not there:
-        raise NotFound(f"'{typed}' is not held for {where}. {_choices(named)}")
+        raise NotFound(f"'{typed}' has no hold just for {where}. {_choices(named)}")
     exact = [hold for hold in there if typed in (hold.package, hold.label)] or there
     chosen = [hold for hold in exact if not hold.version] or exact
     if len(set(map(SUBJECT, chosen))) > 1:
@@ -77,6 +79,26 @@ def _is_namesake(hold: PackageException, name: str) -> bool:
     if {"*", "?"} & {*name, *hold.package}:
         return False
     return stands_for(name, hold.package) or stands_for(hold.package, name)
+
+
+def _covers(hold: PackageException, name: str) -> bool:
+    """Return whether a hold applies to a package, by its name, its pattern or another spelling."""
+    if is_for_package_manager(name) and fnmatchcase(name, hold.package):
+        return True
+    return hold.package == name or stands_for(hold.package, name) or _is_namesake(hold, name)
+
+
+def _outlasting(client: Client, new: PackageException) -> list[PackageException]:
+    """Return the holds of users, for the same place or the whole team, that keep a package after a new hold's end."""
+    if not new.expires_at:
+        return []
+    try:
+        active = client.exceptions(short_id.MAX_SEARCHED, active="true")
+    except Forbidden:  # a token may add holds without the right to read them
+        return []
+    longer = [hold for hold in active if not hold.expires_at or hold.expires_at > new.expires_at]
+    covering = [hold for hold in longer if hold.team_id == new.team_id and _covers(hold, new.package)]
+    return [hold for hold in covering if hold.scope == "fleet" or PLACE(hold) == PLACE(new)]
 
 
 def _held_for(client: Client, holds: list[PackageException], where: str) -> list[PackageException]:
@@ -140,7 +162,9 @@ def _how_to_release(holds: list[PackageException]) -> str:
     counts = Counter(hold.package for hold in holds)
     for hold in holds:
         if counts[hold.package] > 1:
-            command = f"nanny-ops hold remove {_exact_name(hold, holds)}"
+            # A name and a place would release its twins too.
+            has_twin = any(other.id != hold.id and SUBJECT(other) == SUBJECT(hold) for other in holds)
+            command = f"nanny-ops hold remove {hold.id if has_twin else _exact_name(hold, holds)}"
             return f"{hold.package} has several holds. To release the first of them, run: {command}"
     return "'nanny-ops hold remove PACKAGE' releases one."
 
@@ -200,6 +224,7 @@ def add(
         body = {"package": package, "reason": reason, "expires_at": until, **_where(client, tag, agent, guest)}
         guest_as_package.check(client, [package], is_quiet=bool(guest), is_hold=True)
         created = client.add_exception(body)
+        longer = [] if as_json else _outlasting(client, created)
     if as_json:
         show_one(asdict(created), as_json=True)
     else:
@@ -207,6 +232,9 @@ def add(
         where = f"on {agent or guest}" if agent or guest else f"on all with the tag {tag}" if tag else "everywhere"
         end = f"until {moment(created.expires_at)} UTC" if created.expires_at else "until 'nanny-ops hold remove'"
         print(printable(f"{created.package} stays at its version {where}, {end}."), file=sys.stderr)
+        for hold in longer:
+            still = f"After that, another hold of {hold.package} still keeps it ({hold.reason})"
+            typer.echo(printable(f"{still}; to release that, run: nanny-ops hold remove {hold.id}"), err=True)
         print_affected_orders(created, "leaves")
         if created.hint:
             print(created.hint, file=sys.stderr)
@@ -253,14 +281,17 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 def remove(exception: Key, where: Where = "") -> None:
     """Release a hold, also a suspect; running orders keep it."""
     with connect() as client:
+        before = client.exceptions(short_id.MAX_SEARCHED, active="true")
         *twins, ended = [_release(client, key, where) for key in _hold_ids(client, exception, where)]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    others = [hold for hold in active if hold.package == ended.package or _is_namesake(hold, ended.package)]
+    others = [hold for hold in active if _covers(hold, ended.package)]
     if ended.version:
-        following = "" if others else f" The next run installs it on {ended.applies_to}."
+        following = "" if others else f" The next patch may install it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
     else:
         typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
+        if ended.id not in {hold.id for hold in before}:
+            typer.echo("That hold had ended before, so nothing was released; see 'nanny-ops hold list'.", err=True)
     if twins:
         reasons = "; ".join(hold.reason for hold in (*twins, ended))
         typer.echo(printable(f"It had {len(twins) + 1} holds there: {reasons}"), err=True)

@@ -142,6 +142,34 @@ def test_an_application_or_image_is_released_by_its_listed_name(run: Run, added:
     assert [hold["package"] for hold in answer(run, "hold list")] == ["app:*"]
 
 
+def test_the_advice_below_the_holds_releases_only_one_of_two_for_one_place(run: Run) -> None:
+    run("hold add nginx --reason first")
+    run("hold add nginx --reason second --days 3")
+    _, other = answer(run, "hold list")
+    run(run("hold list").stderr.partition("run: nanny-ops ")[2])
+    assert [hold["id"] for hold in answer(run, "hold list")] == [other["id"]]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "is_named"),
+    [("nginx --guest 100", True), ("'ngi*' --days 9", True), ("nginx --days 1", False), ("nginx --guest 101", False)],
+)
+def test_a_hold_with_an_end_names_a_hold_that_outlasts_it(run: Run, earlier: str, is_named: bool) -> None:
+    key = answer(run, f"hold add {earlier} --reason r")["id"]
+    assert (f"hold remove {key}" in run("hold add nginx --guest 100 --days 3 --reason r").stderr) is is_named
+
+
+def test_a_release_says_what_it_has_not_released(run: Run) -> None:
+    run("hold add 'ngi*' --reason r")
+    run("hold add nginx --reason r")
+    with pytest.raises(NotFound, match="no hold just for web1"):
+        run("hold remove nginx --guest web1")
+    first = run("hold remove nginx").stderr
+    assert "ngi* is still held" in first
+    assert "nothing was released" not in first
+    assert "nothing was released" in run("hold remove nginx").stderr
+
+
 def test_a_hold_that_matches_nothing_is_named(run: Run) -> None:
     assert "'ngnix*' matches no package" in run("hold add 'ngnix*' --reason r").stderr
     assert "no longer held back" in run("hold remove 'ngnix*'").stdout

@@ -169,7 +169,10 @@ def test_the_next_run_installs_a_released_version(held: PackagedFleet, fleet: Te
     with pytest.raises(NotFound, match="a package held there: cart"):
         raise cli("hold", "remove", "shop").exception
     released = cli("hold", "remove", "cart").stdout
-    assert released == "cart 2 is released. The next run installs it on shop. It is suspected of having broken shop.\n"
+    assert (
+        released
+        == "cart 2 is released. The next patch may install it on shop. It is suspected of having broken shop.\n"
+    )
     assert (suspects(fleet), fleet.get(f"{HOLDS}/proposals").json()["total"]) == ([], 0)
     next_night(held)
     assert (held.pending(), held.guests["shop"].restarts[-1]) == ({}, [SERVICE])
@@ -186,7 +189,7 @@ def test_a_release_is_audited_and_ends_with_the_next_failure(
     assert submit(viewer, "/console/holds", action).status_code == 403
     assert submit(sign_in_as(fleet, "operator", "other"), "/console/holds", action).status_code == 404
     assert action in console.get(page_of(fleet, "shop")).text
-    assert "cart 2 is released. The next run installs it." in submit(console, "/console/holds", action).text
+    assert "cart 2 is released. The next patch may install it." in submit(console, "/console/holds", action).text
     entries = held.database.read_now(lambda tx: audit_store.page(tx, audit_store.Filter(teams=None), 100, 0)[0])
     (entry,) = [one for one in entries if one.object == suspect["id"] and one.action == "exception.remove"]
     assert json.loads(entry.detail)["version"] == "2"
