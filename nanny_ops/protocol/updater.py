@@ -32,7 +32,7 @@ WHY_NOT_UPDATED = {
     "current": "up to date",
     "only_packages": "it is updated with the guest's packages",
     "exception": "held",
-    "suspect": "its new version has broken a guest",
+    "suspect": "its new version is held after a failure or rollback",
     "too_new": "its new version is younger than the minimum age",
     "age_unknown": "the age of its new version is unknown, so the minimum age cannot be kept",
     "untested": "only tested versions may be installed, and an updater takes the newest",

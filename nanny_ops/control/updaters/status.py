@@ -10,6 +10,7 @@ import msgspec
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.updaters.code_host import Answer
 from nanny_ops.control.updaters.community_script import plain_version
+from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH, stamp
 from nanny_ops.protocol.updater import COMMUNITY, FOLDER, TROUBLE, Updater, UpdaterResult, as_package, is_same_version
@@ -82,6 +83,17 @@ def remember(status: Upkeep, report: PatchReport, now: datetime) -> Upkeep:
         return status
     found = of(status) if report.updaters is None else _listed(status, report, now)
     return replace(status, applications=to_stored([_with_rollback(_with_try(item, report)) for item in found]))
+
+
+def after_rollback(status: Upkeep, undone: Sequence[PackageChange]) -> Upkeep:
+    """Return a patch status that shows the versions from before some changes, oldest first, until its next check."""
+    before = {change.name: change.old_version for change in reversed(undone)}
+    found = of(status)
+    for number, item in enumerate(found):
+        shown, version = item.status, before.get(as_package(item.updater.name))
+        if version and version != shown.version:
+            found[number] = replace(item, status=replace(shown, version=version, rolled_back=shown.version))
+    return replace(status, applications=to_stored(found))
 
 
 def _listed(status: Upkeep, report: PatchReport, now: datetime) -> list[Application]:

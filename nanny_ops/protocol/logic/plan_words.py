@@ -355,7 +355,7 @@ def _held_back(targets: Sequence[PlannedTarget]) -> Iterator[str]:
                 release = f"{application.name} {application.newest}".rstrip()
                 held.append(f"the application {release} on {target.name}")
     if held:
-        yield f"Held back after a failure: {join(held)}."
+        yield f"Held back by nanny-ops: {join(held)}."
 
 
 def _after_failure(plan: RolloutPlan) -> Iterator[str]:

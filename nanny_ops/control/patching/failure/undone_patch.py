@@ -29,6 +29,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.failure_history_store import UNDONE_PATCHES
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -120,6 +121,8 @@ def after_rollback(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: da
     undone = [one for patch in later for one in _unnoticed(tx, status, patch)]
     package.remember_undone(tx, rollback, [one for one in undone if is_for_package_manager(one.name)], now)
     _hold(tx, rollback, undone, now)
+    if (status := _status(tx, rollback)) is not None and status.applications:
+        patch_status_store.put(tx, application_status.after_rollback(status, undone))
 
 
 def _unnoticed(tx: Tx, status: Upkeep | None, patch: RecentPatch) -> list[PackageChange]:

@@ -49,7 +49,7 @@ def test_a_canary_that_its_own_package_breaks_delays_no_other_guest(fleet: Packa
     first = fleet.night()
     assert (fleet.begun()[0], fleet.pending()) == ("shop", {"shop": [*LIBS, "shop"]})
     assert commands(fleet) == ["nanny-ops hold add shop --guest 100 --reason '2 was rolled back on shop' --days 7"]
-    assert "Held back after a failure: shop 2 on shop." in described(fleet)
+    assert "Held back by nanny-ops: shop 2 on shop." in described(fleet)
     assert (first.count("Suspect"), "the next run holds back shop 2" in first) == (1, True)
     reports = [fleet.night(), fleet.night()]
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": ["shop"]}, 1)

@@ -1,5 +1,6 @@
 """Holds, minimum age, approvals and suspects apply to applications as to packages."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -9,7 +10,7 @@ from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import hold_admin, updater
-from nanny_ops.control.patching.failure import failure_history, withholding
+from nanny_ops.control.patching.failure import failure_history, undone_patch, withholding
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
@@ -126,7 +127,7 @@ def test_a_release_that_was_rolled_back_waits_for_its_successor(site: Site) -> N
     site.check()
     site.patch(after_failure="continue")
     described = " ".join(plan_words.describe(plan_of(site, after_failure="continue")))
-    assert "Held back after a failure: the application notes 1.1 on db" in described
+    assert "Held back by nanny-ops: the application notes 1.1 on db" in described
     site.patch(after_failure="continue")
     assert site.started == ["db"]
     site.newest = "1.2"
@@ -294,6 +295,15 @@ def test_a_release_that_an_admin_has_undone_waits_for_its_successor(site: Site) 
     site.wait(7)
     site.patch()
     assert site.runs == {"db": "1.2"}
+
+
+def test_an_ordered_rollback_shows_the_old_version_before_any_check(site: Site) -> None:
+    site.check()
+    site.patch()
+    site.wait(0)
+    by_admin = replace(next(job.order for job in site.sim.jobs if job.machine.name == "db"), parent_id=None)
+    site.sim.database.write_now(lambda tx: undone_patch.after_rollback(tx, by_admin, EPOCH, site.sim.now))
+    assert [item.describe() for item in site.upkeep()["db"].applications] == ["notes 1.0 (1.1 was rolled back)"]
 
 
 @pytest.mark.safeguard
