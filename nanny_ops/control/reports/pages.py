@@ -71,6 +71,8 @@ def _result(tx: Tx, visit: Visit, report_id: str) -> ListedResult:
     targets = [item for item in results.of_subject(tx, subject, children) if verdict_of(item).level != "skipped"]
     if not targets:
         state = subject.state or (subject.run.state if subject.run else "")
+        if state == "lost":
+            return ListedResult("warn", "its report is lost")
         is_trouble = state in {"missed", "blocked", "failed", "halted"}
         return ListedResult("bad", state) if is_trouble else ListedResult("plain", "nothing was patched")
     targets.sort(key=lambda item: verdicts.LEVELS.index(verdict_of(item).level))
