@@ -51,9 +51,14 @@ def page(tx: Tx, person: Person, limit: int, offset: int, now: datetime) -> tupl
 
 def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Original]:
     """Return a copy that a person may restore, with its content. Raises NotFound, Forbidden, Conflict."""
-    row = loss_store.get(tx, key, person.teams, now)
+    visible = _visible(tx, person, now)
+    newest = next((one for one in visible if one.name == key), None)  # a name such as "db" is no prefix
+    with_prefix = [] if newest else [one.id for one in visible if one.id.startswith(key)]
+    if len(with_prefix) > 1:
+        raise Conflict(f"The ids of several copies begin with {key!r}; give more of the id.")
+    row = loss_store.get(tx, with_prefix[0] if with_prefix else key, person.teams, now)
     if row is None:
-        if newest := next((one for one in _visible(tx, person, now) if one.name == key), None):
+        if newest:
             raise NotFound(
                 f"Give the id of a copy. For the newest of the {newest.kind} {key}, run 'nanny-ops undo {newest.id}'."
             )

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import count
 from pathlib import Path
 
 from nanny_ops import __version__
@@ -156,7 +157,7 @@ def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
     if manifest.kind != "sqlite":
         return [Loss(code="database", text=text, final=True)]
     present = settings.data_dir / DATABASE["sqlite"]
-    kept = f"It is kept as {present}{BEFORE}, until the next restore."
+    kept = f"It is kept as {present}{BEFORE}; an earlier file of that name gets a number."
     return [Loss(code="database", text=f"{text} {kept}", names=[str(present)])] if present.exists() else []
 
 
@@ -220,7 +221,9 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
             raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
         # Copy it, so that the write-ahead log is included.
         kept = present.with_name(present.name + BEFORE)
-        kept.unlink(missing_ok=True)
+        if kept.exists():  # after the restore of a wrong backup, it alone has the newest data
+            numbered = (kept.with_name(f"{kept.name}.{number}") for number in count(1))
+            kept.rename(next(path for path in numbered if not path.exists()))
         copy_sqlite(present, kept)
     for suffix in ("-wal", "-shm"):
         present.with_name(present.name + suffix).unlink(missing_ok=True)

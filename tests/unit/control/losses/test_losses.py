@@ -174,6 +174,11 @@ def test_an_undo_by_name_is_told_the_id(site: Site) -> None:
     assert "[OPTIONS] [COPY]\n" in site.must("undo --help").stdout
 
 
+def test_an_undo_takes_the_prefix_of_an_id(site: Site) -> None:
+    site.must(ME, "notification remove me")
+    assert "me is restored" in site.must(f"undo {site.copies()[0]['id'][:4]}").stdout
+
+
 def test_a_final_loss_does_not_deny_the_undo_of_the_others() -> None:
     final = Loss(code="messages", text="Its log is deleted.", final=True)
     other = Loss(code="notification", text="It is deleted.", undo="nanny-ops undo 1")
@@ -287,6 +292,9 @@ def test_a_restore_names_the_database_that_it_replaces(
     assert "later" in site.must("team list --local").stdout
     site.must(f"db restore {file} --force")
     assert [loss.code for loss in site.named] == ["database"]
+    newest = Path(f"{site.named[0].names[0]}.before-restore").read_bytes()
+    site.must(f"db restore {file} --force")
+    assert (tmp_path / "other/nanny-ops.db.before-restore.1").read_bytes() == newest
 
 
 def test_unregister_names_the_lost_identity(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

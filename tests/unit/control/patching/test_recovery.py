@@ -15,7 +15,8 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
-from nanny_ops.control.reports import report, subject
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import lost_run
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Forbidden, ValidationFailed
@@ -157,6 +158,6 @@ def test_a_window_with_a_recovered_order_was_not_missed(night: ScheduledFleet, i
         night.database.write_now(lambda tx: lost_run.correct(tx, "lost-1", night.now))
     assert night.states() == ["closed", "closed", "missed"]
     assert night.show().missed == 1
-    run = night.call(subject.get, night.runs()[1].id)
-    made = night.database.read_now(lambda tx: report.build(tx, run, Settings(), night.now))
+    run = night.call(report_subject.get, night.runs()[1].id)
+    made = night.database.read_now(lambda tx: report_service.build(tx, run, Settings(), night.now))
     assert (made.title, made.severity) == ("web: its report is lost", "warning")
