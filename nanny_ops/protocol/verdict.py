@@ -486,7 +486,9 @@ class TargetVerdict:
             if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:
                 remedy = UPGRADE_REMEDIES[reason.code]
                 advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
-            if advises == "rollback" and lacks_snapshot:
+            if advises == "rollback" and self.reason("running"):  # the step may be that rollback, or the check after it
+                remedies.append("Wait for the end of that step; 'nanny-ops status' then says what is left to do.")
+            elif advises == "rollback" and lacks_snapshot:
                 remedies.append("Check and repair it.")
             elif remedy and not (advises == "order" and is_shown):
                 remedies.append(remedy)

@@ -1,7 +1,7 @@
 """The verdict for each outcome, and for what a report adds to it."""
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Literal
 
 import pytest
 
@@ -178,6 +178,15 @@ def test_the_line_of_a_log_is_quoted_and_what_broke_is_not_repeated() -> None:
 def test_the_advice_to_go_back_names_the_snapshot_of_its_own_order(protection: Protection, advice: str) -> None:
     patch = order(service_changes=[LOST], protection=protection)
     assert advice in judge(Facts(patch=patch)).remedy("lxc:107", "patch-1", patch.report.snapshot_name())
+
+
+@pytest.mark.parametrize("awaits", ["rollback", "check"])
+def test_no_rollback_by_hand_is_advised_while_the_rollout_is_at_work(awaits: Literal["rollback", "check"]) -> None:
+    running = judge(Facts(patch=order(), state="running", step="probe", awaits=awaits))
+    paused = judge(Facts(patch=order(), state="pending", step="probe", awaits=awaits))
+    assert running.remedy("qemu:201", "patch-1").startswith("Wait")
+    assert "snapshot rollback" not in running.remedy("qemu:201", "patch-1")
+    assert "snapshot rollback" in paused.remedy("qemu:201", "patch-1")
 
 
 def test_the_view_of_an_order_does_not_send_its_reader_to_itself() -> None:
