@@ -1,7 +1,6 @@
 """Backup and restore of a control plane's data: ``nanny-ops db backup`` and ``db restore``."""
 
 import os
-import pwd
 import stat
 import tempfile
 from collections.abc import Iterator
@@ -259,9 +258,6 @@ def _restore_data(data_dir: Path, tree: Path) -> None:
 
 def _postgres(settings: Settings, argv: list[str]) -> None:
     environ = postgres_environ(settings.database_url.get_secret_value())
-    with suppress(KeyError):  # ~/.pgpass is that of the service, also if root is the caller
-        if os.getresuid()[2] != os.geteuid():
-            environ["HOME"] = pwd.getpwuid(os.geteuid()).pw_dir
     done = run(argv, timeout=DEADLINE, env={**os.environ, **environ})
     if done.exit_code != 0:
         stderr = done.stderr.decode(errors="replace").strip()[-1000:]

@@ -47,6 +47,8 @@ class Installation:
             yield
             return
         uids, gids, groups = os.getresuid(), os.getresgid(), os.getgroups()
+        # Without HOME, libpq takes the effective user's .pgpass and certificates. With root's, it refuses all TLS.
+        home = os.environ.pop("HOME", None)
         try:
             os.setgroups(self.service.groups)
             os.setresgid(self.service.gid, self.service.gid, -1)
@@ -56,6 +58,8 @@ class Installation:
             os.setresuid(*uids)
             os.setresgid(*gids)
             os.setgroups(groups)
+            if home is not None:
+                os.environ["HOME"] = home
 
 
 def find(environ: Mapping[str, str]) -> Installation:
