@@ -36,7 +36,7 @@ WHY_LEFT = {
     "monitor_only": "its label com.centurylinklabs.watchtower.monitor-only says so",
     "outside_data": "it has data outside the snapshot",
     "exception": "held",
-    "suspect": "suspected of having broken a guest",
+    "suspect": "held after a failure or rollback",
     "untested": "no canary runs this image",
     "newer_than_tested": "newer than the image that it may get",
     "too_new": "younger than the minimum age",

@@ -416,7 +416,7 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         left = [package for package in left if package.name not in waiting and waiting.isdisjoint(package.needs)]
     if fixes := [package for package in left if package.security and package.why != "not_selected"]:
         holds = "; ".join(f"{package.name} is held back: {package.reason}" for package in fixes if package.reason)
-        yield _reason("security_updates_left", holds, (package.name for package in fixes))
+        yield _reason("security_updates_left", holds.replace(".; ", "; "), (package.name for package in fixes))
     as_asked = {package.name for package in left if package.why in _LEFT_AS_ASKED}
     as_asked |= waiting_for(as_asked, left)
     withheld = [package.name for package in left if package.name not in as_asked]
