@@ -25,7 +25,7 @@ _TOPICS = {"backup": "backups", "migration": "migration"}
 _BACKUP_FAILED = re.compile(r"Backup of VM (\d+) failed - (.*)")
 _PROBLEM = re.compile(r"(?i)error|fail|cannot|can't|could not|unable|not exist|unsupported|no space|denied")
 #: Lines about cleaning up and about what the task went on without.
-_NOISE = re.compile(r"(?i)umount|warn|canceling old backup|cleanup|not supported or disabled")
+_NOISE = re.compile(r"(?i)umount|warn|canceling old backup|cleanup|not supported or disabled|^safe_mount: ")
 #: Errors that only say that a step failed.
 _VAGUE = re.compile(r"exit code|exited with code|check log|startup for container|^migration (aborted|problems)$")
 

@@ -22,8 +22,11 @@ _NOT_THE_GUEST = re.compile(
     r"|No space left|Input/output error|Cannot allocate memory|cannot set up guest memory|hugepage"
     r"|bridge '\S+' does not exist|Failed to create network device|PCI device|KVM virtualisation|hookscript error"
 )
-#: Lines of a task's log that say nothing about why it failed.
-_NO_CAUSE = re.compile(r"^(?:TASK |WARN|task started by HA|stopping swtpm)|warning:|error occurred in another process")
+#: Lines of a task's log that say nothing about why it failed. LXC logs ``safe_mount`` also for an optional mount,
+#: such as an unplugged USB device; a required mount gets a second line.
+_NO_CAUSE = re.compile(
+    r"^(?:TASK |WARN|task started by HA|stopping swtpm|safe_mount: )|warning:|error occurred in another process"
+)
 #: An error of LXC, after its function and line number. The first one is the cause, and the others follow from it.
 _LXC_ERROR = re.compile(r"\w+: \d+ ")
 

@@ -23,6 +23,14 @@ SHUTDOWN_TIMEOUT = 60
 AFTER_CLEANUP = 2.0
 #: The warning of 9.x for a container that may need nesting and is not allowed it.
 NESTING = "Systemd 252 detected. You may need to enable nesting."
+#: The log of a container whose init cannot run. Its first line is harmless, since that mount is optional.
+FAILED_INIT = (
+    (
+        'safe_mount: 1334 No such file or directory - Failed to mount "/sys/fs/fuse/connections" onto '
+        '"/usr/lib/x86_64-linux-gnu/lxc/rootfs/sys/fs/fuse/connections"'
+    ),
+    "sync_wait: 34 An error occurred in another process (expected sequence number 7)",
+)
 
 
 def start(api: Api, call: Call) -> Any:
@@ -95,6 +103,8 @@ def start_now(api: Api, guest: Guest, worker: Worker) -> None:
         api.cluster.power.start(guest)
     except MachineError as error:
         if guest.kind == "lxc":
+            for line in FAILED_INIT:
+                worker.log(line)
             guest.conf["lock"] = "mounted"
             api.cluster.save(guest, worker.task.pid)
             raise Refusal(500, f"startup for container '{guest.vmid}' failed") from error

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from nanny_ops.errors import ProxmoxUnreachable, VerbRefused
+from nanny_ops.errors import MachineError, ProxmoxUnreachable, VerbRefused
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.state.guest import Guest, Kind
 from nanny_ops.lab.pve.state.task import Worker
@@ -197,6 +197,17 @@ def test_a_repeated_refusal_ends_as_did_not_start(
     assert rig.pve.done("vzstart", "qmstart")[-1][2] in result.reason
     assert 90 < rig.took < longest
     assert rig.pending == [VMID]
+
+
+def test_an_optional_mount_is_not_given_as_the_cause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def start(_guest: Guest) -> None:
+        raise MachineError("no init")
+
+    rig = Rig(tmp_path)
+    monkeypatch.setattr(rig.pve.state.power, "start", start)
+    result = rig.reboot()
+    assert result.end == StepEnd.DID_NOT_START
+    assert "mount" not in result.reason
 
 
 def refuse_starts(monkeypatch: pytest.MonkeyPatch, first_line: str) -> None:

@@ -9,6 +9,8 @@ IN_CHILD = "sync_wait: 34 An error occurred in another process (expected sequenc
 NOT_SPAWNED = '__lxc_start: 2114 Failed to spawn container "105"'
 HOOK = "run_buffer: 571 Script exited with status 2"
 NO_BRIDGE = "bridge 'vmbr9' does not exist"
+OPTIONAL_MOUNT = 'safe_mount: 1334 No such file or directory - Failed to mount "/dev/ttyUSB9" onto "/dev/ttyUSB9"'
+REQUIRED_MOUNT = 'mount_entry: 2217 No such file or directory - Failed to mount "/missing" on "/mnt"'
 NO_DISK = "kvm: -drive file=/dev/sdz: Could not open '/dev/sdz'"
 
 
@@ -17,6 +19,7 @@ NO_DISK = "kvm: -drive file=/dev/sdz: Could not open '/dev/sdz'"
     [
         ([HARMLESS, IN_CHILD, NOT_SPAWNED], NOT_SPAWNED),
         ([HARMLESS, HOOK, NOT_SPAWNED], HOOK),
+        ([OPTIONAL_MOUNT, REQUIRED_MOUNT, IN_CHILD, NOT_SPAWNED], REQUIRED_MOUNT),
         ([HOOK, NO_BRIDGE, NOT_SPAWNED], NO_BRIDGE),
         (["generating cloud-init ISO", NO_DISK, "stopping swtpm instance (pid 7) due to QEMU startup error"], NO_DISK),
     ],
