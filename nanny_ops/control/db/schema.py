@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sqlalchemy import Connection, inspect, text
+from sqlalchemy.exc import DBAPIError
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.engine import LONG_IDLE
@@ -29,6 +30,7 @@ from nanny_ops.control.db.tables.saved_copy import saved_copies
 from nanny_ops.control.db.tables.schedule import schedules
 from nanny_ops.control.db.tables.supply import supply_options
 from nanny_ops.control.db.tables.thread import threads
+from nanny_ops.errors import DatabaseUnreachable
 
 if TYPE_CHECKING:
     from alembic.config import Config
@@ -89,6 +91,18 @@ def current(database: Database) -> str:
     """Return the revision the database is at, or an empty string for an empty database."""
     with database.engine.connect() as connection:
         return _revision(connection)
+
+
+def require_readable(database: Database) -> str:
+    """Return the revision for a command. Raises DatabaseUnreachable, with the driver's reason."""
+    try:
+        return current(database)
+    except DBAPIError as error:
+        reason = str(error.orig).partition("\n")[0]
+        advice = (
+            "Check data_dir and its database file" if database.sqlite else "Start PostgreSQL, or correct database_url"
+        )
+        raise DatabaseUnreachable(f"The database cannot be read: {reason}. {advice}.") from error
 
 
 def _revision(connection: Connection) -> str:

@@ -207,7 +207,7 @@ def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
 def _revision(settings: Settings) -> str:
     database = open_database(settings)
     try:
-        return schema.current(database)
+        return schema.require_readable(database)
     finally:
         database.close()
 

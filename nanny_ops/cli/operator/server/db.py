@@ -41,7 +41,7 @@ def upgrade() -> None:
     """Migrate the database to this release; safe to repeat."""
     opened = open_database(load(os.environ, {}))
     try:
-        before = schema.current(opened)
+        before = schema.require_readable(opened)
         prepare(opened)
         after = schema.current(opened)
     finally:

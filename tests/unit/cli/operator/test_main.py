@@ -74,6 +74,12 @@ def test_a_folder_that_cannot_be_made_is_one_line(failure: Failure) -> None:
     assert failure("db", "upgrade", NANNY_DATA_DIR="/proc/nowhere") == (1, message)
 
 
+def test_a_database_that_cannot_be_read_is_one_line(failure: Failure, tmp_path: Path) -> None:
+    (tmp_path / "nanny-ops.db").write_text("no database\n" * 100)
+    message = "nanny-ops: The database cannot be read: file is not a database. Check data_dir and its database file.\n"
+    assert failure("db", "upgrade", NANNY_DATA_DIR=str(tmp_path)) == (1, message)
+
+
 def test_advice_suggests_a_next_step_for_auth_and_connection_errors() -> None:
     assert "nanny-ops login" in advice(Unauthorized())
     assert "NANNY_URL" in advice(Unreachable())
