@@ -201,7 +201,7 @@ simulate_words() { # an argument for compose; without it, the existing command
 add_knowledge() {
     awk -F '\t' '$2 == "" || $2 != $3' >"$work/steps"
     # shellcheck disable=SC2046 # names and versions hold no blanks
-    remembered query_indexes -c "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
+    remembered query_indexes "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
         >"$work/records" 2>/dev/null
     { $dry_run || (cd "$archives" && stat -c '%n %s' -- *.deb); } >"$work/archived" 2>/dev/null
     : >"$work/unpacked"

@@ -10,9 +10,11 @@ reduced_options() {
     [ -d "$work/reduced" ] || return 0
     printf '%s\n' "-o=Dir::State::lists=$work/reduced" -o=Dir::Cache::pkgcache= -o=Dir::Cache::srcpkgcache=
 }
-query_indexes() { # arguments for apt-cache
+query_indexes() { # configuration file, further arguments for apt-cache; of two settings the later one counts
+    query_configuration=$1
+    shift
     # shellcheck disable=SC2046 # options without blanks
-    apt-cache $(reduced_options) "$@" </dev/null
+    apt-cache -c "$query_configuration" $(reduced_options) "$@" </dev/null
 }
 
 # Print the simulation of an upgrade. One with the reduced indexes counts only if it upgrades all and does nothing else;
@@ -38,7 +40,7 @@ recommends_the_same() { # simulation
     upgrades=$(simulated "$1" | awk -F '\t' '{ print $1 "=" $3 }')
     [ -n "$upgrades" ] || return 0
     # shellcheck disable=SC2086 # names and versions hold no blanks
-    save "$work/reduced-records" query_indexes -c "$work/apt.conf" show $upgrades || return 1
+    save "$work/reduced-records" query_indexes "$work/apt.conf" show $upgrades || return 1
     awk -v suggests="${installs_suggests:-false}" '/^[^ \t]/ { field = tolower($0); sub(/:.*/, "", field) }
         field == "package" { package = $2 }
         $0 == "" || field != "recommends" && !(field == "suggests" && suggests == "true") { next }

@@ -117,6 +117,8 @@ def test_a_large_index_is_reduced_and_downloads_are_still_verified(guest: Guest)
     archive = next(guest.folder.glob("pool/main/nanny-demo-conf_*"))
     archive.write_bytes(archive.read_bytes()[::-1])
 
+    assert guest.check() == ALL
+    assert not (guest.kept / "srcpkgcache.bin").exists(), "no command has read the whole index"
     assert guest.patch() == (4, without("conf"))
     assert "Hash Sum mismatch" in guest.root.said
     asked = [call for call in guest.calls if {"install", "-s", "policy", "show"} & set(call.split())]
