@@ -34,9 +34,11 @@ MANIFEST, DATA = "manifest.json", "data/"
 MACHINE, MACHINE_CAP = "machine/", 64 << 20
 #: Member of the tar that is the database.
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
+#: The keys in the data directory.
+KEYS = ("secret.key", "signing.key")
 #: Other content of the data directory that is backed up: keys, outputs of scripts, and the id by which playbook runs
 #: belong to this directory.
-INCLUDED = ("secret.key", "signing.key", "results", "playbooks/home")
+INCLUDED = (*KEYS, "results", "playbooks/home")
 #: What is backed up of each playbook run. Its variables and keys are not; they are deleted when the run ends.
 RUNS, OF_A_RUN = "playbooks/runs", ("began", "end.json", "events.jsonl", "output.txt")
 NAME = re.compile(r"nanny-ops-\d{8}T\d{6}Z\.tar\.gz")

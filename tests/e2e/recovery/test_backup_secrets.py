@@ -129,6 +129,13 @@ def test_a_restore_names_the_files_that_it_replaces(old: PlaneMachine, new: Plan
     assert str(new.tls / "ca-key.pem") not in new.run("db", "restore", "--force", file)
 
 
+def test_a_second_restore_keeps_the_ca_from_before_the_first(old: PlaneMachine, new: PlaneMachine) -> None:
+    own_key = (new.tls / "ca-key.pem").read_text()
+    for file in (old.back_up(), new.back_up()):
+        new.run("db", "restore", "--force", str(file))
+    assert (new.tls / "ca-key.pem.before-restore.1").read_text() == own_key
+
+
 def test_the_service_still_makes_a_backup_beside_those_of_root(old: PlaneMachine) -> None:
     settings = old.server.settings.model_copy(update={"backup_keep": 1})
     by_root = Installation(settings, old.settings_file, Account(SERVICE, SERVICE))

@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass
 from datetime import datetime
-from itertools import count
 from pathlib import Path
 
 from nanny_ops import __version__
 from nanny_ops.cli.operator.server.recovery import restored_files, saved_files
 from nanny_ops.cli.operator.server.recovery.installation import Installation
-from nanny_ops.cli.operator.server.recovery.restored_files import BEFORE, Plan
+from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, make_room
+from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.server.serve import bind
 from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import backup, planes
@@ -219,11 +219,7 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
         if not force:
             raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
         # Copy it, so that the write-ahead log is included.
-        kept = present.with_name(present.name + BEFORE)
-        if kept.exists():  # after the restore of a wrong backup, it alone has the newest data
-            numbered = (kept.with_name(f"{kept.name}.{number}") for number in count(1))
-            kept.rename(next(path for path in numbered if not path.exists()))
-        copy_sqlite(present, kept)
+        copy_sqlite(present, make_room(present))
     for suffix in ("-wal", "-shm"):
         present.with_name(present.name + suffix).unlink(missing_ok=True)
     fresh.replace(present)
@@ -251,7 +247,10 @@ def _require_alone(settings: Settings) -> None:
 
 def _restore_data(data_dir: Path, tree: Path) -> None:
     for file in sorted(path for path in tree.rglob("*") if path.is_file()):
-        target = data_dir / file.relative_to(tree)
+        name = file.relative_to(tree)
+        target = data_dir / name
+        if str(name) in backup.KEYS and target.exists() and target.read_bytes() != file.read_bytes():
+            target.rename(make_room(target))  # the replaced database and its agents need this key
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         file.replace(target)
 

@@ -16,6 +16,7 @@ from pydantic import ValidationError
 
 from nanny_ops.cli.operator.server.recovery import saved_files
 from nanny_ops.cli.operator.server.recovery.installation import Installation
+from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, make_room
 from nanny_ops.cli.operator.server.recovery.saved_files import CA, CA_KEY, CERTIFICATE, CREDENTIAL, KEY, NAMED, SETTINGS
 from nanny_ops.control.admin import certificate as admin_certificate
 from nanny_ops.control.admin.backup import SavedFile, Unpacked
@@ -25,8 +26,6 @@ from nanny_ops.control.settings_loader import CREDENTIALS
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.text import clock, text_file, toml_edit
 
-#: Suffix of a replaced file, which is kept until a user removes it.
-BEFORE = ".before-restore"
 PRIVATE, FOR_SERVICE, PUBLIC = 0o600, 0o640, 0o644
 #: The CA is last: until it is written, a repeated restore still takes the machine for a new one.
 TLS_MODES = {CA_KEY: PRIVATE, KEY: FOR_SERVICE, CERTIFICATE: PUBLIC, CA: PUBLIC}
@@ -77,7 +76,7 @@ def carry_out(installation: Installation, planned: Plan) -> None:
         if file is not None and path.exists() and _content(path) == file.content:
             continue
         if path.exists():
-            _write(path.with_name(path.name + BEFORE), SavedFile(path.read_bytes(), PRIVATE), None)
+            _write(make_room(path), SavedFile(path.read_bytes(), PRIVATE), None)
         if file is None:
             path.unlink(missing_ok=True)
         else:

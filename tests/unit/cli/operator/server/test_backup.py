@@ -53,6 +53,19 @@ def test_restore_brings_back_the_database_and_keys_of_the_backup(tmp_path: Path,
     assert (tmp_path / "data/nanny-ops.db.before-restore").exists()
 
 
+@pytest.mark.parametrize("name", ["secret.key", "signing.key"])
+def test_each_restore_keeps_the_key_that_it_replaces(tmp_path: Path, name: str) -> None:
+    with_store(tmp_path / "data")
+    key = tmp_path / "data" / name
+    key.write_text("0" * 64)
+    file = db(tmp_path, "backup").stdout.split()[0]
+    for digit in "120":
+        key.write_text(digit * 64)
+        assert db(tmp_path, "restore", "--force", file).exit_code == 0
+    copies = {path.name.removeprefix(name): path.read_text() for path in key.parent.glob(f"{name}.*")}
+    assert copies == {".before-restore.1": "1" * 64, ".before-restore": "2" * 64}
+
+
 def test_an_empty_machine_takes_a_backup(tmp_path: Path, kept: Path) -> None:
     other = tmp_path / "other"
     assert db(other, "restore", str(kept)).exit_code == 0
