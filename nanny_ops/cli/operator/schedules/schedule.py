@@ -20,7 +20,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
 from nanny_ops.cli.operator.windows.window_view import show_list
-from nanny_ops.cli.terminal.table import AsJson, Limit, show_one
+from nanny_ops.cli.terminal.table import AsJson, Limit, show_one, warn
 from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError, SettingsError
@@ -241,9 +241,12 @@ def pause(
 ) -> None:
     """Pause a schedule; no further target starts."""
     with connect() as client:
+        skip_at = client.schedule(schedule).skip_at
         paused = client.pause_schedule(schedule, until)
     end = f" until {written(paused.paused_until)}" if paused.paused_until else ""
     schedule_view.show_state(paused, f"is paused{end}", as_json=as_json)
+    if skip_at and paused.next and paused.next.start < skip_at:
+        warn(f"The run of {written(skip_at)} is no longer skipped. Skip it again when it is the next one.")
 
 
 @app.command("resume")

@@ -132,7 +132,7 @@ def _for_option(ctx: Any, name: str, options: dict[str, Any], words: Sequence[st
     if name in {"--yes", "-y", "--dry-run"} and "--apply" in options:
         return "Without --apply this command changes nothing, and with it, it asks nothing."
     if (opposite := f"--no-{name.lstrip('-')}") in options:
-        return f"That is the default, so leave it out; {opposite} switches it off."
+        return f"{name} is the default and takes no value; {opposite} switches it off."
     visible = [known for known, option in options.items() if not option.hidden]
     if meant := vocabulary.option_for(name, visible):
         said = f"Did you mean {meant}? {_about(meant, options[meant])}".rstrip()

@@ -242,7 +242,16 @@ def test_each_answer_begins_with_the_rhythm_and_a_misleading_name_gets_a_warning
 def test_a_pause_neither_undoes_a_skip_nor_moves_it_to_a_later_run(run: Run, until: str) -> None:
     run("add sat 02:00 --name wiki")
     run("skip patch-night")
-    assert "The next run is on Saturday, 2026-02-07" in run(f"pause patch-night --until {until}").stdout
+    paused = run(f"pause patch-night --until {until}")
+    assert "The next run is on Saturday, 2026-02-07" in paused.stdout
+    assert paused.stderr == ""
+
+
+def test_a_shortened_pause_names_the_skip_that_it_ends(run: Run) -> None:
+    run("add sat 02:00 --name wiki")
+    run("pause patch-night --until 2026-02-09")
+    run("skip patch-night")
+    assert re.search("2026-02-14.* is no longer skipped", run("pause patch-night --until 2026-02-02").stderr)
 
 
 def test_a_schedule_is_added_steered_and_run_in_few_lines(run: Run) -> None:

@@ -39,6 +39,7 @@ __all__ = ["run"]
         ("notification add x --ntfy", "--url-file"),
         ("guest list -o json", "--json"),
         ("patch web1 --reboot", "the default"),
+        ("patch web1 --reboot never", "takes no value; --no-reboot"),
         ("node patch pve1 --yes", "--apply"),
         ("guest list --team x", "before the command"),
     ],
