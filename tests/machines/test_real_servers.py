@@ -112,6 +112,18 @@ FAULTS = {
         "shop@0.service would not start when it is called: its virtual environment",
         "lost",
     ),
+    "init is gone": (
+        "mv /sbin/init /root",
+        "mv /root/init /sbin",
+        "init runs, but would not start again: /sbin/init: its program is missing",
+        "lost",
+    ),
+    "init is an empty file": (
+        "mv /sbin/init /root; install /dev/null /sbin/init",
+        "mv /root/init /sbin",
+        "init runs, but would not start again: /sbin/init: its program is damaged",
+        "lost",
+    ),
     "a job of cron lacks its interpreter": (
         "sed -i '1s|.*|#!/usr/bin/env python2|' /usr/local/bin/dump",
         "sed -i '1s|.*|#!/bin/sh|' /usr/local/bin/dump",

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2020,SC2086,SC2154
-# Print whether the running services could start again, and whether those would start that wait for a socket, a timer
-# or cron; then the sizes of the logs.
+# Print whether init and the running services could start again, and whether those would start that wait for a socket,
+# a timer or cron; then the sizes of the logs.
 # It starts no service and no job. A configuration is tested only beside its running server, since a test creates
 # missing logs as root. With the argument --no-tests none is tested. --also is followed by services that ran a moment
 # ago, and are tested as if they still did. Follows config_tests.sh, log_files.sh and needs.sh.
@@ -38,6 +38,8 @@ loads() { # unit, program
         *)
             if [ ! -x "$2" ]; then
                 problem="its program is missing"
+            elif [ "$1" = init ] && [ "${first#?ELF}" = "$first" ]; then # cron also runs a script without "#!"
+                problem="its program is damaged"
             elif is_of_root "$2"; then
                 problem=$(timeout 5 ldd "$2" 2>&1 | grep -m 1 'not found')
             fi ;;
@@ -47,6 +49,7 @@ loads() { # unit, program
 exists() { # unit, kind of check, path; "-" is none
     if [ "$3" = - ]; then :; elif [ -e "$3" ]; then tell "$1" "$2" ''; else tell "$1" "$2" "$3 is missing"; fi
 }
+loads init /sbin/init
 while read -r program script; do
     name_job
     case $program in /*) loads "$name" "$program"; exists "$name" script "$script" ;; esac

@@ -24,6 +24,8 @@ START = 10
 ERRORS = 3
 #: Seconds since its last error for which a service that logs them slowly still counts as doing so, at most.
 SLOWEST = 60
+#: The name under which ``next_start.sh`` checks the first process.
+_INIT = "init"
 #: Units whose start runs no job.
 _NO_JOBS = (".mount", ".socket", ".path")
 
@@ -124,7 +126,7 @@ class Services:
             if problem := _misfit(self.before.native_modules.get((name, package)), module):
                 problems.setdefault(name, problem)
         for name, problem in problems.items():
-            is_awake = self.now.served.find("service", name) is not None
+            is_awake = name == _INIT or self.now.served.find("service", name) is not None
             how = "runs, but would not start again" if is_awake else "would not start when it is called"
             if is_awake and (unit := self.now.find(name)) and self.course.is_new(unit, self.now):
                 how = "was restarted, and may not work or start again"
