@@ -14,6 +14,11 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 
 CHUNK_SIZE = 1 << 20
+#: A timer of dpkg writes these if a machine runs at midnight. The product's own backups are beside them, and count.
+DPKG_BACKUPS = tuple(
+    f"/var/backups/{name}.0"
+    for name in ("alternatives.tar", "dpkg.arch", "dpkg.diversions", "dpkg.statoverride", "dpkg.status")
+)
 #: What apt, dpkg, systemd and the account tools write for themselves, whatever is installed.
 VOLATILE = (
     "/etc/.pwd.lock",
@@ -22,6 +27,7 @@ VOLATILE = (
     "/etc/passwd-",
     "/etc/shadow-",
     "/root",
+    *DPKG_BACKUPS,
     "/var/cache/apt",
     "/var/cache/debconf",
     "/var/lib/apt",
