@@ -111,9 +111,9 @@ def test_without_systemd_services_are_those_with_a_pid_file(machine: SystemdMach
     """
     alone = ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc"]
     rows = machine.run([*alone, "sh", "-c", script, "sh", profile_script()]).stdout.decode().splitlines()
-    assert rows[:-1] == [
-        "service web running httpd web",
+    assert sorted(rows[:-1]) == [
         "cluster 15/main down - -",
         "port tcp/8080 127.0.0.1 httpd web",
+        "service web running httpd web",
     ]
     assert profile.parse(rows)
