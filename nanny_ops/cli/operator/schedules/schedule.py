@@ -23,7 +23,7 @@ from nanny_ops.cli.operator.windows.window_view import show_list
 from nanny_ops.cli.terminal.table import AsJson, Limit, show_one, warn
 from nanny_ops.cli.terminal.value_format import written
 from nanny_ops.client import Client
-from nanny_ops.errors import NannyError, SettingsError
+from nanny_ops.errors import Forbidden, NannyError, SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest, ScheduleRun
@@ -241,7 +241,10 @@ def pause(
 ) -> None:
     """Pause a schedule; no further target starts."""
     with connect() as client:
-        skip_at = client.schedule(schedule).skip_at
+        try:
+            skip_at = client.schedule(schedule).skip_at
+        except Forbidden:  # a token may pause a schedule without the right to read it
+            skip_at = None
         paused = client.pause_schedule(schedule, until)
     end = f" until {written(paused.paused_until)}" if paused.paused_until else ""
     schedule_view.show_state(paused, f"is paused{end}", as_json=as_json)

@@ -247,6 +247,14 @@ def test_a_pause_neither_undoes_a_skip_nor_moves_it_to_a_later_run(run: Run, unt
     assert paused.stderr == ""
 
 
+def test_a_token_that_may_not_read_can_pause(run: Run, fleet: TestClient) -> None:
+    run("add sat 02:00 --name wiki")
+    token = fleet.post("/api/tokens", json={"name": "freeze", "scopes": ["patch"]}).json()["token"]
+    fleet.headers["Authorization"] = f"Bearer {token}"
+    assert fleet.get("/api/schedules/patch-night").status_code == 403
+    assert "is paused" in run("pause patch-night").stdout
+
+
 def test_a_shortened_pause_names_the_skip_that_it_ends(run: Run) -> None:
     run("add sat 02:00 --name wiki")
     run("pause patch-night --until 2026-02-09")
