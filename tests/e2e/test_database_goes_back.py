@@ -76,12 +76,17 @@ def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site
     before, booted = outcomes(site, parent_id=key), boots(site)
     assert list(before.values()) == ["ok"] * 4
 
-    site.server.kill()
-    shutil.rmtree(site.server.data_dir)
-    shutil.copytree(tmp_path / "snapshot", site.server.data_dir)
-    site.start_plane()
-    until(completed, "the rollout, once more", pause=1)
-    assert (outcomes(site, parent_id=key), runs(site, "rollback"), boots(site)) == (before, [1, 1], booted)
+    # The second agent gives its orders back before the rollout reaches its guest, or is sent them again.
+    for late in site.posts:
+        site.server.kill()
+        shutil.rmtree(site.server.data_dir)
+        shutil.copytree(tmp_path / "snapshot", site.server.data_dir)
+        late.proxy.refuse()
+        site.start_plane()
+        until(lambda: list(outcomes(site).values()).count("ok") == 2, "the results of the other agent", pause=1)
+        late.proxy.admit()
+        until(completed, "the rollout, once more", pause=1)
+        assert (outcomes(site, parent_id=key), runs(site, "rollback"), boots(site)) == (before, [1, 1], booted)
 
 
 def test_restore_of_an_older_backup_recovers_later_orders_from_agents(site: Site, tmp_path: Path) -> None:

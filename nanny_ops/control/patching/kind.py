@@ -38,6 +38,7 @@ from nanny_ops.control.patching import (
     options,
     package_pattern,
     preview,
+    recovered_spec,
     repair_wait,
     scheduled_scan,
     script_support,
@@ -48,7 +49,7 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import next_steps, withholding
-from nanny_ops.control.patching.spec import ALWAYS_STORED, PatchSpec, PatchSummary
+from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.scripts import scripts
@@ -178,10 +179,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def read_record(self, record: dict[str, Any]) -> dict[str, Any]:
         """Return the spec of an order that its agent gives back. Raises msgspec.ValidationError."""
-        sent = msgspec.convert(record, PatchRecord)
-        upgrade = {"release_upgrade": msgspec.to_builtins(sent.release_upgrade)} if sent.release_upgrade else {}
-        stored = {**{name: getattr(sent, name) for name in ALWAYS_STORED}, **options.to_stored(sent), **upgrade}
-        return stored | ({"clone_only": True} if sent.clone_only else {})
+        return options.spec_to_stored(recovered_spec.of(msgspec.convert(record, PatchRecord)))
 
     def to_response(self, order: StoredOrder) -> PatchOperation:
         """Return a patch as the API shows it, without its packages."""

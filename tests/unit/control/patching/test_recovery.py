@@ -15,6 +15,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import lost_run
@@ -66,6 +67,24 @@ def test_every_kind_is_recorded_and_can_be_shown(site: Database, now: datetime, 
     found = site.read_now(lambda tx: order_store.find(tx, "lost-1"))
     assert found is not None
     assert (find(kind).to_response(found).status, record_of(found)["kind"]) == ("running", kind)
+
+
+def recovered_spec(site: Database, now: datetime, **fields: Any) -> PatchSpec:
+    site.write_now(lambda tx: recover(tx, now, "patch", **fields))
+    return site.read_now(lambda tx: order_store.find(tx, "lost-1")).request_as(PatchSpec)
+
+
+@pytest.mark.parametrize(("script", "named"), [("apt-0123", ""), ("apt-mine-0123", "apt-mine-0123")])
+def test_a_recovered_patch_names_only_an_own_script(site: Database, now: datetime, script: str, named: str) -> None:
+    assert recovered_spec(site, now, script_id=script).script_id == named
+
+
+def test_a_recovered_patch_keeps_the_fields_by_which_its_result_is_read(site: Database, now: datetime) -> None:
+    limit, images = {"versions": ["curl=8"]}, {"others": "untested", "ask": ["redis:7"]}
+    spec = recovered_spec(site, now, verifies="patch-1", reboot="always", limit=limit, images=images, client={})
+    assert (spec.verifies, spec.reboot, spec.limit.versions) == ("patch-1", "always", ["curl=8"])
+    assert (spec.images.others, spec.images.ask) == ("untested", [])
+    assert spec.client is not None
 
 
 def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Database, now: datetime) -> None:
