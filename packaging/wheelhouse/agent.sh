@@ -17,7 +17,7 @@ install_rest() { :; }
 remove_rest() { rm -f /run/nanny-agent-helper.socket; }
 
 start_units() {
-    systemctl stop nanny-agent-helper.service
+    systemctl try-restart nanny-agent-helper.service # a request to its socket would cancel a stop
     systemctl enable --quiet --now nanny-agent-helper.socket
     systemctl try-restart nanny-agent.service
 }

@@ -12,7 +12,7 @@ import pytest
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.protocol.operation import ENDED
 from tests.integration.control.conftest import Server, sign_in
-from tests.machines.agent_node import VMID, AgentNode
+from tests.machines.agent_node import PYTHON, VMID, AgentNode
 from tests.support.machines.tls_proxy import TlsProxy
 
 pytestmark = pytest.mark.machine
@@ -37,6 +37,15 @@ echo $PPID >{TRACES}/supervisor
 {GATE}
 echo through >>{TRACES}/runs
 echo '[]'
+"""
+#: Connects to the helper while a job that stops it waits in systemd's queue, as the daemon may at any moment.
+CALLER = f"""[Unit]
+PartOf={HELPER}
+After={HELPER}
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStop=python3 -c "import socket; socket.socket(socket.AF_UNIX).connect('/run/nanny-agent-helper.socket')"
 """
 
 
@@ -201,6 +210,20 @@ def test_restarting_agent_and_helper_does_not_interrupt_dpkg(site: Site) -> None
     assert done["outcome"] == "ok", done
     assert (node.version("nanny-demo-slow"), site.runs()) == ("1.1-1", ["run"])
     assert node.sh("dpkg --audit") == ""
+
+
+@pytest.mark.parametrize("before", ["stop", "start"])
+def test_join_renews_the_helper_although_a_request_arrives(site: Site, before: str) -> None:
+    node = site.node
+    node.write("/run/systemd/system/caller.service", CALLER)
+    node.sh(f"systemctl stop {DAEMON} && systemctl {before} {HELPER} && systemctl start caller")
+    old = node.pid(HELPER)
+    try:
+        node.sh(f"{PYTHON} -c 'from nanny_ops.cli.node.join import installation; installation.start()'")
+    finally:
+        node.sh(f"systemctl stop caller && systemctl start {DAEMON}")
+    node.wait(lambda: node.pid(HELPER), "the helper")
+    assert node.pid(HELPER) != old
 
 
 @pytest.mark.parametrize("moment", [once("ordered"), "running", once("over")])

@@ -97,7 +97,8 @@ def is_running() -> bool:
 
 def start() -> None:
     """Start the agent anew, and its helper, which reads its token at its start. Jobs go on. Raises MachineError."""
-    must("systemctl", "stop", "nanny-agent-helper.service")
+    # A request to the helper's socket would cancel a job that only stops it.
+    must("systemctl", "try-restart", "nanny-agent-helper.service")
     must("systemctl", "enable", "--now", "nanny-agent-helper.socket")
     must("systemctl", "enable", UNIT)
     try:
