@@ -18,7 +18,7 @@ from nanny_ops.lab.images.machine_image import machine_image
 from nanny_ops.lab.systemd_machine import SystemdMachine
 from nanny_ops.machine.run import run
 from tests.machines.conftest import need_machines
-from tests.support.machines.file_tree import differences, of_system
+from tests.support.machines.file_tree import DPKG_BACKUPS, differences, snapshot
 from tests.support.processes import TIME_LIMIT
 from tests.support.waiting import until
 
@@ -73,7 +73,8 @@ def test_machine_boots_systemd_with_no_failed_units(machine: SystemdMachine) -> 
 
 @pytest.mark.one_debian
 def test_put_and_get_copy_files_and_snapshots_show_the_changes(machine: SystemdMachine, tmp_path: Path) -> None:
-    before = of_system(machine.rootfs, without=("/var/lib/systemd",))
+    changing = ("/var/log", "/var/lib/systemd", *DPKG_BACKUPS)
+    before = snapshot(machine.rootfs, without=changing)
     machine.must("systemctl", "start", "dpkg-db-backup.service")  # as at midnight
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree/file").write_text("content")
@@ -82,7 +83,7 @@ def test_put_and_get_copy_files_and_snapshots_show_the_changes(machine: SystemdM
         assert machine.must("cat", f"{place}/file") == "content"
     machine.get("/tmp/tree/file", tmp_path / "back")
     assert (tmp_path / "back").read_text() == "content"
-    seen = differences(before, of_system(machine.rootfs, without=("/var/lib/systemd",)))
+    seen = differences(before, snapshot(machine.rootfs, without=changing))
     assert seen == ["came: /opt/tree", "came: /opt/tree/file"]
 
 
