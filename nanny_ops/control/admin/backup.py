@@ -124,7 +124,7 @@ def unpack(file: Path, into: Path, as_service: AsService = nullcontext) -> Unpac
             digests, machine_files = _extract(source, into)
             manifest = Manifest(**json.loads((into / MANIFEST).read_text("utf-8")))
     except (OSError, EOFError, tarfile.TarError, zlib.error, ValueError, TypeError) as error:
-        raise SettingsError(f"{file} is not a readable backup: {error}") from error
+        raise SettingsError(f"{file} is not a readable backup: {_describe(error)}") from error
     if manifest.format != FORMAT:
         raise SettingsError(f"{file} has format {manifest.format}; this version of nanny-ops reads format {FORMAT}.")
     for name, digest in manifest.files.items():
@@ -136,6 +136,14 @@ def unpack(file: Path, into: Path, as_service: AsService = nullcontext) -> Unpac
         raise SettingsError(f"{file} contains no database.")
     is_trusted = found.st_uid in (0, os.geteuid()) and not found.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
     return Unpacked(**asdict(manifest), machine_files=machine_files, is_trusted=is_trusted)
+
+
+def _describe(error: Exception) -> str:
+    if isinstance(error, tarfile.ReadError | EOFError | zlib.error):
+        return "it is no archive, or a damaged one. Name a whole file, as 'db backup' writes it."
+    if isinstance(error, OSError) and error.strerror:
+        return f"{error.strerror}."
+    return str(error)
 
 
 def _extract(source: IO[bytes], into: Path) -> tuple[dict[str, str], dict[str, SavedFile]]:
@@ -160,6 +168,8 @@ def _extract(source: IO[bytes], into: Path) -> tuple[dict[str, str], dict[str, S
                 raise ValueError(f"{member.name[:100]!r} is too large.")
             saved = machine_files[name.removeprefix(MACHINE)] = SavedFile(content.read(), member.mode)
             digests[name] = hashlib.sha256(saved.content).hexdigest()
+    if MANIFEST not in digests:
+        raise ValueError(f"it has no {MANIFEST}.")
     return digests, machine_files
 
 

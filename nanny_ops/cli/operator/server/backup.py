@@ -12,7 +12,7 @@ from pathlib import Path
 from nanny_ops import __version__
 from nanny_ops.cli.operator.server.recovery import restored_files, saved_files
 from nanny_ops.cli.operator.server.recovery.installation import Installation
-from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, make_room
+from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, keep_database, make_room
 from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.server.serve import bind
 from nanny_ops.cli.terminal import losses
@@ -101,12 +101,16 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
         unpacked = backup.unpack(file, tree, as_service)
         _fits(settings, unpacked, file)
         planned = restored_files.plan(installation, unpacked, force=force)
-        lost = [*_replaced(settings, unpacked), *_replaced_files(planned)] if force else []
+        with as_service():
+            keys = _replaced_keys(settings.data_dir, tree / DATA)
+        lost = [*_replaced(settings, unpacked), *_replaced_files(planned, keys)] if force else []
         with losses.announced(lost), as_service():
             if unpacked.kind == "sqlite":
                 _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
             else:
                 _restore_postgres(settings, tree / DATABASE["postgresql"], force=force)
+            for key in keys:  # the replaced database and its agents need them
+                key.rename(make_room(key))
             _restore_data(settings.data_dir, tree / DATA)
             if f"{DATA}playbooks/home" in unpacked.files:
                 _keep_from_running(settings)
@@ -160,8 +164,14 @@ def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
     return [Loss(code="database", text=f"{text} {kept}", names=[str(present)])] if present.exists() else []
 
 
-def _replaced_files(planned: Plan) -> list[Loss]:
-    names = [
+def _replaced_keys(data_dir: Path, tree: Path) -> list[Path]:
+    in_both = [name for name in backup.KEYS if (tree / name).exists() and (data_dir / name).exists()]
+    return [data_dir / name for name in in_both if (data_dir / name).read_bytes() != (tree / name).read_bytes()]
+
+
+def _replaced_files(planned: Plan, keys: list[Path]) -> list[Loss]:
+    names = [str(key) for key in keys]
+    names += [
         str(path)
         for path, file in planned.files.items()
         if path.exists() and (file is None or file.content != path.read_bytes())
@@ -218,8 +228,7 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
     if present.exists():
         if not force:
             raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
-        # Copy it, so that the write-ahead log is included.
-        copy_sqlite(present, make_room(present))
+        keep_database(present)
     for suffix in ("-wal", "-shm"):
         present.with_name(present.name + suffix).unlink(missing_ok=True)
     fresh.replace(present)
@@ -247,10 +256,7 @@ def _require_alone(settings: Settings) -> None:
 
 def _restore_data(data_dir: Path, tree: Path) -> None:
     for file in sorted(path for path in tree.rglob("*") if path.is_file()):
-        name = file.relative_to(tree)
-        target = data_dir / name
-        if str(name) in backup.KEYS and target.exists() and target.read_bytes() != file.read_bytes():
-            target.rename(make_room(target))  # the replaced database and its agents need this key
+        target = data_dir / file.relative_to(tree)
         target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         file.replace(target)
 

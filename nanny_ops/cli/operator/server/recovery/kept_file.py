@@ -1,7 +1,10 @@
-"""Where a restore keeps a file that it replaces."""
+"""How a restore keeps a file that it replaces."""
 
 from itertools import count
 from pathlib import Path
+
+from nanny_ops.control.db.copy import copy_sqlite
+from nanny_ops.errors import SettingsError
 
 #: Suffix of a replaced file, which is kept until a user removes it.
 BEFORE = ".before-restore"
@@ -17,3 +20,16 @@ def make_room(replaced: Path) -> Path:
         numbered = (kept.with_name(f"{kept.name}.{number}") for number in count(1))
         kept.rename(next(path for path in numbered if not path.exists()))
     return kept
+
+
+def keep_database(replaced: Path) -> None:
+    """Keep a SQLite database with its write-ahead log, as one file if it can be copied. Raises OSError."""
+    kept = make_room(replaced)
+    kept.touch(mode=0o600)
+    try:
+        copy_sqlite(replaced, kept)
+    except SettingsError:  # it is damaged, or the disk is too full for a copy; neither may prevent a restore
+        replaced.replace(kept)
+        log = replaced.with_name(f"{replaced.name}-wal")
+        if log.exists():
+            log.rename(make_room(log))

@@ -50,7 +50,23 @@ def test_restore_brings_back_the_database_and_keys_of_the_backup(tmp_path: Path,
     assert "Restored the backup" in db(tmp_path, "restore", "--force", str(kept)).output
     assert people_of(tmp_path) == ["first@example.com"]
     assert (tmp_path / "data/secret.key").read_text() == key
-    assert (tmp_path / "data/nanny-ops.db.before-restore").exists()
+    assert (tmp_path / "data/nanny-ops.db.before-restore").stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("damage", [lambda whole: b"x" * 8192 + whole[8192:], lambda whole: whole[:10_000]])
+def test_a_damaged_database_is_replaced_and_kept_as_it_is(tmp_path: Path, kept: Path, damage: Any) -> None:
+    present = tmp_path / "data/nanny-ops.db"
+    damaged = damage(present.read_bytes())
+    present.write_bytes(damaged)
+    assert db(tmp_path, "restore", "--force", str(kept)).exit_code == 0
+    assert people_of(tmp_path) == ["first@example.com"]
+    assert (tmp_path / "data/nanny-ops.db.before-restore").read_bytes() == damaged
+
+
+def test_a_file_that_is_no_archive_is_refused_in_one_line(tmp_path: Path, kept: Path) -> None:
+    kept.write_text("notes")
+    (line,) = str(db(tmp_path, "restore", "--force", str(kept)).exception).splitlines()
+    assert "it is no archive, or a damaged one. Name a whole file" in line
 
 
 @pytest.mark.parametrize("name", ["secret.key", "signing.key"])
@@ -61,7 +77,8 @@ def test_each_restore_keeps_the_key_that_it_replaces(tmp_path: Path, name: str) 
     file = db(tmp_path, "backup").stdout.split()[0]
     for digit in "120":
         key.write_text(digit * 64)
-        assert db(tmp_path, "restore", "--force", file).exit_code == 0
+        done = db(tmp_path, "restore", "--force", file)
+        assert (done.exit_code, str(key) in done.stderr) == (0, digit != "0")
     copies = {path.name.removeprefix(name): path.read_text() for path in key.parent.glob(f"{name}.*")}
     assert copies == {".before-restore.1": "1" * 64, ".before-restore": "2" * 64}
 
