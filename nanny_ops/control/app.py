@@ -23,7 +23,7 @@ from nanny_ops.control.admin.membership import Membership
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Refresher
 from nanny_ops.control.agents.overload import Overload
-from nanny_ops.control.db import schema
+from nanny_ops.control.db import schema, storage_fault
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
@@ -258,7 +258,11 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
         state.phase = "failed"
         raise
     except Exception as error:
-        log.critical("cannot start", exc_info=error)
+        if damage := storage_fault.damage(error):
+            reason = f"The database in {state.settings.data_dir} is damaged: {damage}. {storage_fault.AFTER_DAMAGE}"
+            log.critical("cannot start", reason=reason)
+        else:
+            log.critical("cannot start", exc_info=error)
         state.phase = "failed"
         raise
     state.phase = "ready"

@@ -42,11 +42,12 @@ def outcomes(site: Site, **query: Any) -> dict[str, str | None]:
     return {row["id"]: row["outcome"] for row in changes}
 
 
-def admin(site: Site, backups: Path, *words: str) -> None:
+def admin(site: Site, backups: Path, *words: str, exit_code: int = 0) -> str:
     program = str(Path(sys.executable).parent / "nanny-ops")
-    env = {"NANNY_DATA_DIR": str(site.server.data_dir), "NANNY_BACKUP_DIR": str(backups)}
+    env = {"NANNY_DATA_DIR": str(site.server.data_dir), "NANNY_BACKUP_DIR": str(backups), "NANNY_PORT": "0"}
     done = run([program, "db", *words], timeout=TIME_LIMIT, env=env)
-    assert done.exit_code == 0, done
+    assert done.exit_code == exit_code, done
+    return done.stderr.decode()
 
 
 def test_a_rollout_whose_control_plane_is_rolled_back_repeats_no_step(site: Site, tmp_path: Path) -> None:
@@ -101,8 +102,10 @@ def test_restore_of_an_older_backup_recovers_later_orders_from_agents(site: Site
     until(lambda: outcomes(site)[reboot] == "ok", "the reboot", pause=1)
     before, booted = outcomes(site), boots(site)
 
+    restore = ("restore", "--force", str(next(tmp_path.glob("*.tar.gz"))))
+    assert "Stop the control plane first" in admin(site, tmp_path, *restore, exit_code=2)  # it runs on another port
     site.server.stop()
-    admin(site, tmp_path, "restore", "--force", str(next(tmp_path.glob("*.tar.gz"))))
+    admin(site, tmp_path, *restore)
     site.start_plane()
     until(lambda: outcomes(site) == before, "all results", pause=1)
     assert (runs(site, "restore"), boots(site)) == ([1, 1], booted)

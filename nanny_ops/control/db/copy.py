@@ -1,5 +1,6 @@
 """Consistent copies of a database that is in use, and their verification."""
 
+import fcntl
 import sqlite3
 from contextlib import closing
 from pathlib import Path
@@ -36,17 +37,29 @@ def copy_sqlite(source: Path, target: Path) -> None:
         raise SettingsError(f"{source} cannot be copied: {error}.") from error
 
 
-def check_sqlite(file: Path) -> str:
+def check_sqlite(file: Path, name: str = "The database in the backup") -> str:
     """Return the revision of a database after checking its integrity. Raises SettingsError."""
     try:
         with closing(sqlite3.connect(f"file:{file}?mode=ro", uri=True)) as opened:
             (verdict,) = opened.execute("PRAGMA quick_check(1)").fetchone()
             found = opened.execute("SELECT version_num FROM alembic_version").fetchone()
     except sqlite3.Error as error:
-        raise SettingsError(f"The database in the backup cannot be read: {error}.") from error
+        raise SettingsError(f"{name} cannot be read: {error}.") from error
     if verdict != "ok":
-        raise SettingsError(f"The database in the backup is damaged: {verdict}")
+        raise SettingsError(f"{name} is damaged: {verdict}")
     return str(found[0]) if found else ""
+
+
+def is_sqlite_open(file: Path) -> bool:
+    """Return whether another process uses a database; with a write-ahead log, even an idle connection holds a lock."""
+    try:
+        with file.open("r+b") as opened:
+            fcntl.lockf(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except (FileNotFoundError, PermissionError):  # the service cannot have it open either
+        return False
+    return False
 
 
 def postgres_environ(url: str) -> dict[str, str]:

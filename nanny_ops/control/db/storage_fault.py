@@ -1,4 +1,4 @@
-"""Why nothing can be stored: a full or read-only disk, as the file system or the database tells it."""
+"""Why nothing can be stored: a full or read-only disk, or a damaged database."""
 
 import os
 from pathlib import Path
@@ -13,6 +13,7 @@ FAULTS = {
     "25006": READ_ONLY,
     "58030": FAILING,
 }
+AFTER_DAMAGE = "Stop the control plane, and restore the last backup: nanny-ops-admin db restore --force FILE"
 #: Free bytes below which a disk counts as full: one patch's output may not fit.
 MIN_FREE = 1024 * 1024
 
@@ -22,6 +23,13 @@ def of_error(error: BaseException) -> str:
     original = getattr(error, "orig", None)
     code = getattr(original, "sqlite_errorname", None) or getattr(original, "sqlstate", None) or ""
     return next((fault for name, fault in FAULTS.items() if code.startswith(name)), "")
+
+
+def damage(error: BaseException) -> str:
+    """Return SQLite's words if it has found its file damaged; empty for any other error."""
+    original = getattr(error, "orig", None)
+    name = getattr(original, "sqlite_errorname", None) or ""
+    return str(original) if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")) else ""
 
 
 def of_directory(path: Path) -> str:

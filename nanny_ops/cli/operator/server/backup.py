@@ -19,8 +19,8 @@ from nanny_ops.cli.terminal import losses
 from nanny_ops.control.admin import backup, planes
 from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
 from nanny_ops.control.app import open_database
-from nanny_ops.control.db import schema
-from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, postgres_environ
+from nanny_ops.control.db import schema, storage_fault
+from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, is_sqlite_open, postgres_environ
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
@@ -80,8 +80,13 @@ def make(installation: Installation, now: datetime) -> Made:
         with as_service():
             _copy(settings, database)
             revision = _revision(settings)
+            if revision and _kind(settings) == "sqlite":
+                _require_whole(database)
         manifest = Manifest(version=__version__, revision=revision, kind=_kind(settings), made_at=stamp(now))
         backup.pack(target, manifest, database, settings.data_dir, machine_files=saved.files, as_service=as_service)
+        if not revision:
+            gap = "The database is empty, so this backup has no data, and no older one was deleted."
+            return Made(target, target.stat().st_size, [], [*saved.gaps, gap])
         deleted = backup.surplus(directory, settings.backup_keep)
         for old in deleted:
             old.unlink(missing_ok=True)
@@ -94,7 +99,7 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
     Raises SettingsError if the control plane is running, or the backup is damaged or from a newer release.
     """
     settings, as_service = installation.settings, installation.as_service
-    bind(settings).close()  # the port is in use if a control plane is still running
+    _require_stopped(installation)
     with as_service():
         settings.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _scratch(installation, ".restoring-", settings.data_dir) as tree:
@@ -116,6 +121,19 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
                 _keep_from_running(settings)
     restored_files.carry_out(installation, planned)
     return unpacked, planned
+
+
+def _require_stopped(installation: Installation) -> None:
+    """Raise SettingsError if a control plane runs: it would go on with the replaced file, and lose its writes."""
+    settings, advice = installation.settings, "Stop the control plane first: systemctl stop nanny-ops"
+    try:
+        bind(settings).close()
+    except SettingsError as error:
+        raise SettingsError(f"{error.message} {advice}") from error
+    present = settings.data_dir / DATABASE["sqlite"]
+    with installation.as_service():
+        if _kind(settings) == "sqlite" and is_sqlite_open(present):  # such as after "serve --port"
+            raise SettingsError(f"Another program has {present} open. {advice}")
 
 
 def _is_shut_out(directory: Path) -> bool:
@@ -205,6 +223,14 @@ def _copy(settings: Settings, target: Path) -> None:
         _postgres(settings, ["pg_dump", "--format=custom", f"--file={target}"])
 
 
+def _require_whole(copy: Path) -> None:
+    """Raise SettingsError for a copy that a restore would refuse; such backups would displace the good ones."""
+    try:
+        check_sqlite(copy, "The database")
+    except SettingsError as error:
+        raise SettingsError(f"{error.message}\nNo backup was made or deleted. {storage_fault.AFTER_DAMAGE}") from error
+
+
 def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
     if manifest.kind != _kind(settings):
         raise SettingsError(
@@ -225,10 +251,9 @@ def _revision(settings: Settings) -> str:
 def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
     check_sqlite(fresh)
     present = data_dir / DATABASE["sqlite"]
-    if present.exists():
-        if not force:
-            raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
-        keep_database(present)
+    if present.exists() and not force:
+        raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
+    keep_database(present)
     for suffix in ("-wal", "-shm"):
         present.with_name(present.name + suffix).unlink(missing_ok=True)
     fresh.replace(present)

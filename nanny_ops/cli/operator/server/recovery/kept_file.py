@@ -1,5 +1,6 @@
 """How a restore keeps a file that it replaces."""
 
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 
@@ -24,12 +25,14 @@ def make_room(replaced: Path) -> Path:
 
 def keep_database(replaced: Path) -> None:
     """Keep a SQLite database with its write-ahead log, as one file if it can be copied. Raises OSError."""
-    kept = make_room(replaced)
-    kept.touch(mode=0o600)
-    try:
-        copy_sqlite(replaced, kept)
-    except SettingsError:  # it is damaged, or the disk is too full for a copy; neither may prevent a restore
+    if replaced.exists():
+        kept = make_room(replaced)
+        if replaced.stat().st_size:  # SQLite would delete the log of an empty file
+            kept.touch(mode=0o600)
+            with suppress(SettingsError):  # neither damage nor a disk that is too full for a copy may prevent a restore
+                copy_sqlite(replaced, kept)
+                return
         replaced.replace(kept)
-        log = replaced.with_name(f"{replaced.name}-wal")
-        if log.exists():
-            log.rename(make_room(log))
+    log = replaced.with_name(f"{replaced.name}-wal")
+    if log.exists():
+        log.rename(make_room(log))

@@ -2,6 +2,8 @@
 
 import json
 import socket
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -61,6 +63,35 @@ def test_a_damaged_database_is_replaced_and_kept_as_it_is(tmp_path: Path, kept: 
     assert db(tmp_path, "restore", "--force", str(kept)).exit_code == 0
     assert people_of(tmp_path) == ["first@example.com"]
     assert (tmp_path / "data/nanny-ops.db.before-restore").read_bytes() == damaged
+
+
+@pytest.mark.parametrize("lose", [Path.unlink, lambda file: file.write_bytes(b"")])
+def test_the_log_of_a_lost_database_is_kept(tmp_path: Path, kept: Path, lose: Any) -> None:
+    lose(tmp_path / "data/nanny-ops.db")
+    (tmp_path / "data/nanny-ops.db-wal").write_text("the newest data")
+    assert db(tmp_path, "restore", "--force", str(kept)).exit_code == 0
+    assert (tmp_path / "data/nanny-ops.db-wal.before-restore").read_text() == "the newest data"
+
+
+def test_the_kept_database_undoes_a_restore(tmp_path: Path, kept: Path) -> None:
+    add(tmp_path, "second@example.com")
+    assert db(tmp_path, "restore", "--force", str(kept)).exit_code == 0
+    (tmp_path / "data/nanny-ops.db.before-restore").replace(tmp_path / "data/nanny-ops.db")
+    assert sorted(people_of(tmp_path)) == ["first@example.com", "second@example.com"]
+
+
+def test_a_damaged_or_empty_database_displaces_no_backup(tmp_path: Path, kept: Path) -> None:
+    good, present = kept.rename(kept.with_name("nanny-ops-20200101T000000Z.tar.gz")), tmp_path / "data/nanny-ops.db"
+    with closing(sqlite3.connect(present)) as opened:
+        (page,) = opened.execute("SELECT rootpage FROM sqlite_schema WHERE name = 'users'").fetchone()
+    with present.open("r+b") as file:
+        file.seek((page - 1) * 4096)
+        file.write(b"x" * 4096)
+    assert "No backup was made or deleted" in str(db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").exception)
+    assert list(good.parent.iterdir()) == [good]
+    present.write_bytes(b"")
+    assert "The database is empty" in db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").stderr
+    assert good.exists()
 
 
 def test_a_file_that_is_no_archive_is_refused_in_one_line(tmp_path: Path, kept: Path) -> None:

@@ -21,4 +21,6 @@ def test_a_broken_database_ends_the_server_with_its_reason(tmp_path: Path) -> No
     )  # fmt: skip
     assert done.returncode == 1
     assert "file is not a database" in done.stderr
+    assert "db restore --force" in done.stderr
+    assert "Traceback" not in done.stderr
     assert done.stderr.splitlines()[-1].startswith("nanny-ops: The control plane cannot start")
