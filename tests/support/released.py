@@ -19,6 +19,7 @@ RELEASED = {
     "0.3.0+2": "4420c80f80d7973001d4e06e7fb2916ec8e04d24",
     "0.4.0": "0975c37e9265b4bc4fbc8950a788cf7287f2d3e1",
     "0.5.0": "2168ca60bd4a91ba2cc8a6da03d6a4d0abd27062",
+    "0.6.0": "137fb6a9f1326639d6b02e350a331b912116a358",
 }
 LAST_RELEASE = list(RELEASED)[-1]
 #: Seconds for a build, which may have to download its libraries.

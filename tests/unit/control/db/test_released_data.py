@@ -24,7 +24,15 @@ from tests.support.tree import ROOT
 from tests.unit.control.conftest import emptied
 
 #: Release -> the revision of its database, after which its archive is named.
-REVISIONS = {"0.1.0": "0020", "0.2.0": "0035", "0.3.0": "0047", "0.3.0+2": "0051", "0.4.0": "0052", "0.5.0": "0054"}
+REVISIONS = {
+    "0.1.0": "0020",
+    "0.2.0": "0035",
+    "0.3.0": "0047",
+    "0.3.0+2": "0051",
+    "0.4.0": "0052",
+    "0.5.0": "0054",
+    "0.6.0": "0058",
+}
 #: The tables of which no migration may lose a row.
 KEPT = ("agents", "guests", "notification_targets", "operations", "package_exceptions", "schedules", "users")
 THEN = datetime(2026, 12, 30, 1, 10, tzinfo=UTC)

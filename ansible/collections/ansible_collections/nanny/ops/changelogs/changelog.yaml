@@ -195,3 +195,7 @@ releases:
       - rollout, schedule - new option ``max_rollbacks``.
       release_summary: The collection of nanny-ops 0.6.0.
     release_date: '2026-12-31'
+  0.7.0:
+    changes:
+      release_summary: The collection of nanny-ops 0.7.0.
+    release_date: '2027-01-01'
