@@ -109,6 +109,8 @@ class WorkReport(ReportSummary):
     verdict_counts: dict[str, int] = field(default_factory=dict)
     #: What people get first: each target once, in few lines. Empty from a control plane before 0.4.0.
     summary: list[ReportSection] = field(default_factory=list)
+    #: Whether it has a section "Needs attention"; null from a control plane before 0.7.0.
+    needs_attention: bool | None = None
 
     def in_brief(self) -> list[ReportSection]:
         """Return the shortest form that it has."""

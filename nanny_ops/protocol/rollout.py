@@ -35,6 +35,8 @@ TargetState = Literal["pending", "running", "succeeded", "failed", "missed", "sk
 TargetStep = Literal["patch", "reboot", "probe"]
 RolloutAction = Literal["pause", "resume", "halt", "abort", "retry", "skip-ring"]
 FINAL_STATES = frozenset({"completed", "aborted", "expired"})
+#: The states in which nothing more starts without a person.
+SETTLED_STATES = FINAL_STATES | {"halted", "paused"}
 #: Maximum number of rings and of targets in a rollout.
 MAX_RINGS, MAX_TARGETS = 20, 10_000
 MAX_RECHECK_MINUTES = 8 * 60
@@ -140,7 +142,7 @@ class RolloutTerms:
 
 @dataclass(frozen=True, kw_only=True)
 class RolloutRequest(RolloutTerms):
-    """A request to plan or start a rollout; without ``window`` and ``until`` it has no time limit."""
+    """A request to plan or start a rollout; without ``window``, ``until`` and ``careful`` it has no time limit."""
 
     name: Annotated[str, MaxLen(128)] = ""
     #: ID or name of the window in whose occurrences it runs.
@@ -155,6 +157,9 @@ class RolloutRequest(RolloutTerms):
     by_hand: bool = False
     #: With ``by_hand``: what an earlier patch has broken on its targets needs no repair, so schedules patch them again.
     accept_loss: bool = False
+    #: Fill in what is left out, also ``policy``, as for a careful schedule. Such a rollout ends where another would
+    #: halt or pause by itself. Without ``window``, ``until`` and ``approvers`` it has four hours, plus its bake times.
+    careful: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -428,6 +433,8 @@ class Rollout:
     lost: int = 0
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
+    #: As in its report, once it has ended, halted or paused. Null until then, in lists, and in answers to actions.
+    needs_attention: bool | None = None
 
 
 def _describe(value: object) -> str:

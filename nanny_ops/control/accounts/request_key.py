@@ -15,7 +15,7 @@ from nanny_ops.protocol.logic import newer_fields
 LIFETIME = timedelta(days=1)
 #: At their defaults, newer fields are no part of a digest, so that a request that is repeated across an upgrade is
 #: still the same. Releases have stored digests that include the three exceptions.
-ADDED_FIELDS = frozenset(newer_fields.DEFAULTS) - {"force", "start", "wait_for_repair_seconds"}
+ADDED_FIELDS = frozenset({*newer_fields.DEFAULTS, "careful"}) - {"force", "start", "wait_for_repair_seconds"}
 
 
 @dataclass(frozen=True)

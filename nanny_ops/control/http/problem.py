@@ -35,6 +35,7 @@ from nanny_ops.errors import (
     UnknownAction,
     ValidationFailed,
 )
+from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.text.choice import refusal
 from nanny_ops.protocol.text.clock import now, stamp
 
@@ -187,7 +188,9 @@ def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRe
         return UnknownAction(f"action: {_problem(first)}")
     fields = [{"field": _field(item), "problem": _problem(item)} for item in errors[:20]]
     message = f"{fields[0]['field']}: {fields[0]['problem']}"
-    if body_fields and first["type"] in UNKNOWN_FIELD and tuple(first["loc"][:-1]) == ("body",):
+    if any(item["type"] in UNKNOWN_FIELD and item["loc"][-1] == "careful" for item in errors):
+        message = f"{message.removesuffix('.')}. {careful.ELSEWHERE}"
+    elif body_fields and first["type"] in UNKNOWN_FIELD and tuple(first["loc"][:-1]) == ("body",):
         message += f" Its fields are: {', '.join(body_fields)}."
     return ValidationFailed(message, field=fields[0]["field"], fields=fields)
 

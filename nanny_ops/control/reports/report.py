@@ -134,6 +134,7 @@ def build(
         lead=wording.line(_lead(subject, children, attention, zone, parts)),
         sections=[_section(section, zone) for section in _in_full(parts) if section.items],
         summary=[_section(section, zone) for section in summary if section.items],
+        needs_attention=bool(attention),
         targets=targets,
         verdict_counts=verdicts.count(map(verdict_of, targets)),
     )

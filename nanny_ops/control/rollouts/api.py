@@ -5,9 +5,11 @@ from typing import Annotated, Any, ClassVar, Literal
 
 from fastapi import Body, Header, Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
+from pydantic import StrictBool, model_validator
 
 from nanny_ops.control.accounts import request_key
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsPerson
@@ -16,13 +18,18 @@ from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import KEY_LENGTH
 from nanny_ops.control.patching import options
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import action as rollout_action
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.schedules import metrics as schedule_metrics
 from nanny_ops.control.state import Control, State
+from nanny_ops.errors import NotFound
+from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.rollout import (
     MAX_RINGS,
+    SETTLED_STATES,
     PlanApprovalRequest,
     Rollout,
     RolloutAction,
@@ -35,15 +42,15 @@ from nanny_ops.protocol.rollout import (
 
 router = Router(prefix="/api/rollouts", tags=["rollouts"])
 EXAMPLES: dict[str, Any] = {
-    "a canary, then the rest": {
+    "all guests, carefully": {"value": {"careful": True, "all": True}},
+    "own rings, after an approval": {
         "value": {
-            "policy": {"mode": "apply", "protect": "prefer-snapshot"},
-            "reboot": "if-required",
+            "careful": True,
             "select": {"tags": ["web"]},
             "rings": [{"tags": ["canary"], "bake_seconds": 900}, {"percent": 100, "max_failures": 1}],
             "approvers": 1,
         }
-    }
+    },
 }
 MISSING: dict[int | str, dict[str, Any]] = {404: {"description": "No such rollout, team, window or script"}}
 REFUSED: dict[int | str, dict[str, Any]] = {
@@ -56,9 +63,22 @@ REPEATED = {"description": "The rollout that the same Idempotency-Key created be
 
 @dataclass(frozen=True, kw_only=True)
 class RolloutOrder(RolloutRequest):
-    """A rollout as an operator orders it; unknown fields are refused, since a misspelt one may drop a safeguard."""
+    """A rollout as an operator orders it; unknown fields are refused, since a misspelt one may drop a safeguard.
+
+    ``careful`` fills in what is left out, also ``policy``, with the defaults of a careful schedule.
+    """
 
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
+
+    careful: StrictBool = False
+
+    @model_validator(mode="before")
+    @classmethod
+    def _fill_in(cls, given: Any) -> Any:
+        """Add the careful defaults here, where it is still known which fields were left out."""
+        if isinstance(given, dict) and given.get("careful") and isinstance(given.get("policy", {}), dict):
+            return careful.rollout(given)
+        return given
 
 
 Ordered = Annotated[RolloutOrder, Body(openapi_examples=EXAMPLES)]
@@ -123,8 +143,8 @@ async def export_rollout_metrics(person: AsPerson, control: Control) -> Response
 
 @router.get("/{rollout_id}", responses=MISSING)
 async def get_rollout(rollout_id: str, person: AsPerson, control: Control) -> Rollout:
-    """Show a rollout with the progress of its rings."""
-    return await control.database.read(lambda tx: rollout_view.get(tx, person, rollout_id))
+    """Show a rollout with the progress of its rings, and at its end whether anything needs attention."""
+    return await control.database.read(lambda tx: _with_attention(tx, person, rollout_id, control))
 
 
 @router.get("/{rollout_id}/plan", responses=MISSING)
@@ -202,6 +222,17 @@ async def act(
     return await control.database.write(
         lambda tx: rollout_action.act(tx, person, rollout_id, action, control.clock(), ring)
     )
+
+
+def _with_attention(tx: Tx, person: Person, rollout_id: str, control: State) -> Rollout:
+    rollout, now = rollout_view.get(tx, person, rollout_id), control.clock()
+    if rollout.state not in SETTLED_STATES:
+        return rollout
+    try:
+        subject = report_subject.get(tx, person, rollout.id, now)
+    except NotFound:  # a schedule has planned it ahead of a run, or the run is no longer stored
+        return replace(rollout, needs_attention=rollout.outcome != "ok")
+    return replace(rollout, needs_attention=report_service.build(tx, subject, control.settings, now).needs_attention)
 
 
 def _with_settings(request: RolloutRequest, control: State) -> RolloutRequest:

@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, fields, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import msgspec
@@ -24,6 +24,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.logic.careful import NIGHT_SECONDS
 from nanny_ops.protocol.operation import OPEN
 from nanny_ops.protocol.order import Order
 from nanny_ops.protocol.rollout import RolloutPlan, RolloutRequest
@@ -114,7 +115,7 @@ def prepare(
     if request.accept_loss and not request.by_hand:
         raise ValidationFailed("accept_loss: is only for targets that you name; set by_hand.", field="accept_loss")
     window_id = window_service.visible(tx, person.within(team_id), request.window).id if request.window else ""
-    until = _parse_until(request, now)
+    until = _parse_until(request, now) or _own_limit(request, now)
     rollout_plan.check(tx, team_id, request)
     # The hash must be the same after the request was stored, which turns 2 into 2.0 where a float is declared.
     spec = msgspec.to_builtins({field.name: getattr(request, field.name) for field in fields(RolloutRequest)})
@@ -167,6 +168,13 @@ def abort_scheduled(tx: Tx, schedule_id: str, now: datetime) -> None:
     order = progress and order_store.get(tx, progress.operation_id, KIND.name, [progress.team_id])
     if order and order.status in OPEN:
         abort(Run.load(tx, order, now), "Its schedule was deleted.")
+
+
+def _own_limit(request: RolloutRequest, now: datetime) -> datetime | None:
+    """Return the end of a careful rollout that starts at once: a long backup must not move its patches into the day."""
+    if not request.careful or request.window or request.approvers:
+        return None
+    return now + timedelta(seconds=NIGHT_SECONDS + sum(ring.bake_seconds for ring in request.rings))
 
 
 def _parse_until(request: RolloutRequest, now: datetime) -> datetime | None:

@@ -8,6 +8,7 @@ from nanny_ops.control.console import directory
 from nanny_ops.control.console.page import AsVisit, make_router
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.rollouts import api as rollout_api
+from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.protocol.rollout import PlanApprovalRequest, RolloutAction, RolloutState, TargetState
 
 router = make_router()
@@ -40,7 +41,7 @@ async def show_rollout(
     follow: bool = False,
 ) -> Response:
     """Show a rollout as rings, with its targets; with ``follow``, lead to the patch of its only target."""
-    rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)
+    rollout = await visit.control.database.read(lambda tx: rollout_view.get(tx, visit.person, rollout_id))
     listed = await rollout_api.list_rollout_targets(
         rollout_id, visit.person, visit.control, paging, state or None, ring
     )
@@ -57,7 +58,7 @@ async def show_rollout(
 @directory.page("Plan of a rollout", "schedules#rings-and-approval")
 async def show_plan(visit: AsVisit, rollout_id: str, paging: Paging) -> Response:
     """Show a plan. The page is not live: the hash in its form must be that of what the person has read."""
-    rollout = await rollout_api.get_rollout(rollout_id, visit.person, visit.control)
+    rollout = await visit.control.database.read(lambda tx: rollout_view.get(tx, visit.person, rollout_id))
     plan = await rollout_api.get_rollout_plan(rollout_id, visit.person, visit.control)
     rows = [(ring.name, target) for ring in plan.rings for target in ring.targets]
     listed = paging.of(rows[paging.offset : paging.offset + paging.limit], len(rows))

@@ -29,7 +29,7 @@ READING_WITHIN = timedelta(minutes=6)
 def is_allowed(run: Run, order: StoredOrder) -> bool:
     """Return whether the pauses before an order's attempt have not used up the time that a target may wait."""
     patience = timedelta(seconds=run.request.wait_seconds)
-    has_window = bool(run.progress.schedule_id or run.progress.window_id)
+    has_window = bool(run.progress.schedule_id or run.progress.window_id or run.request.careful)
     if has_window and not window.is_run_by_hand(run.tx, run.progress):
         patience = max(patience, PATIENCE_AT_NIGHT)
     elif not has_window and not order.spec.is_urgent:

@@ -164,7 +164,7 @@ def _will_exceed_budget(run: Run, failed: int) -> bool:
 
 
 def _halt_if_failed(run: Run) -> bool:
-    """Halt the rollout if its ring has failed; return whether it has."""
+    """Halt the rollout if its ring has failed, or let a careful one end; return whether it has."""
     counts = run.ring_counts()
     reason = rollout_ring.failure_reason(run.ring, counts, is_last=not _must_prove(run, counts.total()))
     reason = reason or _untested_reason(run, counts["failed"])
@@ -175,7 +175,10 @@ def _halt_if_failed(run: Run) -> bool:
     if causes:
         reason += f" {causes[-1].name}: {_cause(causes[-1])}"
     rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
-    run.enter("halted", reason + run.remarks(), "halted", code="failures")
+    if run.request.careful:
+        run.enter("aborting", reason, code="ending")
+    else:
+        run.enter("halted", reason + run.remarks(), "halted", code="failures")
     recheck.place(run)
     return True
 
@@ -323,6 +326,9 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
     if window.is_paused(run.tx, run.progress, run.now):
         run.enter("waiting", "Its schedule is paused.", "waiting")
+    elif run.request.careful:
+        if not busy:
+            run.enter("aborting", "No further target is expected to end in time.", code="ending")
     elif run.progress.until is None:
         reported = run.progress.reason_code == "no_window"
         reason = "No further window is planned; change the window or the schedule, or abort."
@@ -418,6 +424,8 @@ def _hold(run: Run) -> datetime | None:
     if is_busy:
         end = progress.window_end or EPOCH
         return min(end, run.now + AGAIN_FOR_WINDOW) if end > run.now else run.now + AGAIN_FOR_WINDOW
+    if progress.reason_code == "ending":
+        return _end_early(run)
     if progress.state == "aborting":
         recheck.withdraw(run)
         rollout_target.give_up_broken(run, run.order.reason)
@@ -426,6 +434,19 @@ def _hold(run: Run) -> datetime | None:
         if run.now < progress.approval_expires_at:
             return progress.approval_expires_at
         run.end("expired", Status.EXPIRED, Outcome.EXPIRED, "The plan was not approved in time.")
+    return None
+
+
+def _end_early(run: Run) -> datetime | None:
+    """End a careful rollout that cannot go on, once its recheck is over; nobody is there to resume it."""
+    if recheck.collect(run):
+        return run.now + AGAIN
+    rollout_target.give_up_broken(run, run.order.reason)
+    if run.counts()["pending"]:
+        rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
+        run.end("aborted", Status.FAILED, Outcome.PARTIAL, run.order.reason)
+    else:
+        _complete(run)
     return None
 
 

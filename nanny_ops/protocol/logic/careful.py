@@ -1,6 +1,8 @@
-"""The defaults named ``careful``: those of ``--careful``, ``patch GUEST``, a schedule with a time, and the console.
+"""The defaults named ``careful``.
 
-They fill in what a request leaves out, and the result is stored. So a later release changes no stored schedule.
+The control plane fills them in where a schedule or a rollout asks for them: :func:`schedule` and :func:`rollout`. The
+result is stored, so a later release changes no stored schedule. :func:`policy`, :func:`terms` and :func:`by_hand` give
+only a part of them, to requests whose terms are released or whose user is watching.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,6 +13,8 @@ from typing import Any
 ANY_STORAGE = "@auto"
 #: Said before anything else about an order that installs and asks for no protection.
 NO_PROTECTION = "No snapshot, no rollback: this patch cannot be undone."
+#: The answer to ``careful`` in a request, or a part of one, that cannot give all of it.
+ELSEWHERE = 'For a careful patch, send "careful": true at the top level of POST /api/rollouts or POST /api/schedules.'
 #: Fields of ``PatchTerms``. Old snapshots are pruned by the settings of the control plane, as after any patch.
 POLICY: dict[str, Any] = {
     "mode": "apply",
@@ -30,7 +34,7 @@ ROLLOUT: dict[str, Any] = {
         {"name": "rest", "max_failures": 1, "max_failure_percent": 20},
     ],
 }
-#: Further fields of a schedule whose rollout installs updates; nobody is waiting for its end.
+#: Further fields of a schedule or a careful rollout that installs updates; nobody is watching it.
 SCHEDULE: dict[str, Any] = {"after_failure": "continue", "recheck_minutes": 15, "max_rollbacks": 8}
 #: And of its policy. A rollback for a lost function needs the tries that install the other updates afterwards.
 SCHEDULE_POLICY: dict[str, Any] = {"undo_losses": True}
@@ -49,7 +53,7 @@ WORDS = {
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}
 _PLAIN |= {"recheck_minutes": 0, "max_rollbacks": 1}
-#: The length of a window whose request gives none.
+#: The length of a window whose request gives none, and the time limit of a careful rollout without a window.
 NIGHT_SECONDS = 4 * 3600
 
 
@@ -126,6 +130,27 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     if not is_rollout or found["policy"]["mode"] != "apply":
         return found
     return SCHEDULE | found | {"policy": SCHEDULE_POLICY | found["policy"]}
+
+
+def rollout(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a careful rollout, which are those of a schedule.
+
+    It starts at once and without a preview. So it takes all guests, or reboots a host, only if the request says so.
+    """
+    own: dict[str, Any] = {"all": False}
+    if _may_select_host(given.get("select")):
+        own["reboot"] = "never"
+    return schedule(own | dict(given))
+
+
+def _may_select_host(select: object) -> bool:
+    """Read a selection that has not been validated yet."""
+    if not isinstance(select, Mapping):
+        return False
+    kinds = select.get("kinds")
+    if kinds and isinstance(kinds, list):
+        return "host" in kinds
+    return bool(select.get("agents"))
 
 
 def missing(stored: Mapping[str, Any]) -> dict[str, Any]:

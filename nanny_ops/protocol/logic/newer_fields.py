@@ -58,7 +58,7 @@ PATHS = frozenset(
 )
 #: The fields of those requests that hold further records.
 _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "select"})
-#: A new schedule may get careful values for these if they are left out, so there a default is a choice.
+#: A new schedule or rollout may get careful values for these if they are left out, so there a default is a choice.
 _CAREFUL = frozenset(
     {"after_failure", "halt_on", "max_rollbacks", "recheck_minutes", "restart_services", "undo_losses", "versions"}
 )
@@ -75,8 +75,10 @@ def to_create(path: str, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the body of a POST without the newer fields that have their defaults."""
     if path not in PATHS:
         return dict(request)
-    chosen = _CAREFUL if path == "/api/schedules" else frozenset()
-    return _without_defaults(request, {}, chosen)
+    if path == "/api/schedules" or request.get("careful", False) is not False:
+        return _without_defaults(request, {}, _CAREFUL)
+    # Rollouts know ``careful`` since 0.7.0. It is not in ADDED, because for a schedule false is a choice.
+    return _without_defaults({name: value for name, value in request.items() if name != "careful"}, {}, frozenset())
 
 
 def to_replace(request: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, Any]:

@@ -91,7 +91,8 @@ def _is_fresh(run: Run, fleet: Availability, target: Target) -> bool:
 
 def _has_interrupted(run: Run, target: Target, order: StoredOrder) -> bool:
     """Return whether an order ends a time in which the server may have been away, and leaves it able to serve."""
-    if order.status in OPEN or order.kind != "patch" or run.progress.state == "aborting":
+    is_aborted = run.progress.state == "aborting" and run.progress.is_stopped_by_person
+    if order.status in OPEN or order.kind != "patch" or is_aborted:
         return False
     report = verification.report_of(run, order.id)
     end = patch_verdict.end_of(run.tx, order)

@@ -19,7 +19,8 @@ from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
 
 #: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
-ReasonCode = Literal["no_window", "failures"]
+#: ``ending``: a careful rollout is aborting by itself, where another would wait for a person.
+ReasonCode = Literal["no_window", "failures", "ending"]
 
 
 class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -74,8 +75,8 @@ class Progress:
     @property
     def is_stopped_by_person(self) -> bool:
         """Return whether it starts no order at all; otherwise it still checks and rolls back broken guests."""
-        if self.state == "halted":
-            return self.reason_code != "failures"
+        if self.state in {"halted", "aborting"}:
+            return self.reason_code not in {"failures", "ending"}
         return self.state not in {"waiting", "running", "baking"}
 
 
