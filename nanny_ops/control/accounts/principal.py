@@ -46,9 +46,13 @@ class Person:
         """Return the teams in which the person has at least this role."""
         return [team_id for team_id in sorted(self.roles) if _RANK.get(self.roles[team_id], 0) >= _RANK[role]]
 
+    def has_scope(self, *scopes: Scope) -> bool:
+        """Return whether this is a person, or a token with one of the scopes or with all."""
+        return self.scopes is None or not {*scopes, "admin"}.isdisjoint(self.scopes)
+
     def allow(self, *scopes: Scope) -> None:
         """Raise Forbidden unless this is a person, or a token with one of the scopes or with all."""
-        if self.scopes is not None and not {*scopes, "admin"}.intersection(self.scopes):
+        if not self.has_scope(*scopes):
             raise Forbidden(f"This needs a token with the scope {' or '.join(scopes)}.")
 
     def allow_method(self, method: str) -> None:

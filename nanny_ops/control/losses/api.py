@@ -53,7 +53,7 @@ async def describe(body: LossRequest, person: Person, control: State) -> Losses:
             control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
         )
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
-        return Losses(losses=[], refusal=error.message)
+        return Losses(losses=[], refusal=error.message if person.has_scope("read") else forecast.NEEDS_READ)
     if body.keep and (original := found.original):
         await control.database.write(lambda tx: copies.keep(tx, original, now))
     return Losses(losses=found.losses)

@@ -8,11 +8,12 @@ import msgspec
 
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.admin import account
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.losses import store as loss_store
-from nanny_ops.control.losses.originals import KINDS, Original
+from nanny_ops.control.losses.originals import KINDS, Account, Original
 from nanny_ops.control.support import secret_box
-from nanny_ops.errors import Conflict, NotFound
+from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.loss import KEPT_DAYS, SavedCopy
 from nanny_ops.protocol.text.clock import stamp
@@ -57,7 +58,7 @@ def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Or
     if len(with_prefix) > 1:
         raise Conflict(f"The ids of several copies begin with {key!r}; give more of the id.")
     row = loss_store.get(tx, with_prefix[0] if with_prefix else key, person.teams, now)
-    if row is None:
+    if row is None or _is_out_of_reach(tx, person, row, now):
         if newest:
             raise NotFound(
                 f"Give the id of a copy. For the newest of the {newest.kind} {key}, run 'nanny-ops undo {newest.id}'."
@@ -80,7 +81,23 @@ def restore(tx: Tx, person: Person, key: str, now: datetime) -> SavedCopy:
 
 def _visible(tx: Tx, person: Person, now: datetime) -> list[loss_store.Row]:
     rows = loss_store.of_teams(tx, person.teams, now)
-    return [row for row in rows if row.team_id in person.teams_as(KINDS[row.kind].role)]
+    with_role = [row for row in rows if row.team_id in person.teams_as(KINDS[row.kind].role)]
+    return [row for row in with_role if not _is_out_of_reach(tx, person, row, now)]
+
+
+def _is_out_of_reach(tx: Tx, person: Person, row: loss_store.Row, now: datetime) -> bool:
+    """Return whether a copy is of an account that the person does not manage; its row names only one of its teams."""
+    if row.kind != Account.kind:
+        return False
+    try:
+        teams = account.reach(person)
+    except Forbidden:
+        return True
+    if teams is None:
+        return False
+    whole = loss_store.get(tx, row.id, teams, now)
+    saved = _open(tx, whole) if whole else None
+    return not (isinstance(saved, Account) and saved.is_only_in(teams))
 
 
 def _open(tx: Tx, row: loss_store.Row) -> Original | None:

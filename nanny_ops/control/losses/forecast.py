@@ -11,6 +11,7 @@ from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.logic.losing_acts import Act
 from nanny_ops.protocol.loss import Loss
 
+NEEDS_READ = "The details need a token with the scope read."
 #: Each function gets the context, and the variable parts of the act's path.
 DESCRIPTIONS: dict[Act, Callable[..., Found]] = {
     Act.REMOVE_SCHEDULE: schedules.remove,
@@ -68,7 +69,15 @@ def of(context: Context) -> Forecast:
     found = list(DESCRIPTIONS[act](context, *keys))
     losses = [item for item in found if isinstance(item, Loss)]
     original = next((item for item in found if isinstance(item, Original)), None)
+    if not context.person.has_scope("read"):
+        losses = [_without_names(loss) for loss in losses]
     if original is None or not losses:
         return Forecast(losses)
     undo = command("undo", copies.id_of(context.tx, original))
     return Forecast([loss if loss.final or loss.undo else replace(loss, undo=undo) for loss in losses], original)
+
+
+def _without_names(loss: Loss) -> Loss:
+    """Keep only the kind of a loss: its text, its names and its command all quote stored data."""
+    text = f"Something is lost ({loss.code}). {NEEDS_READ}"
+    return Loss(code=loss.code, text=text, final=loss.final, asks=loss.asks)

@@ -4,6 +4,7 @@ Tokens, agents and signing keys are not among them: whoever revokes one must be 
 """
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from typing import ClassVar, Self
@@ -24,7 +25,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.windows import rhythm, window_service
 from nanny_ops.control.windows import store as window_store
 from nanny_ops.control.windows.occurrence import Occurrences
-from nanny_ops.errors import Conflict, Forbidden
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.text import duration
@@ -243,12 +244,13 @@ class Account(Original):
         team_id = min(roles, default=team_store.DEFAULT)
         return cls(key, team_id, row.email, row, roles, loss_store.identities_of(tx, key), factor)
 
+    def is_only_in(self, teams: Collection[str]) -> bool:
+        """Return whether all its rights were in these teams, so that their admin manages it."""
+        return not self.row.is_admin and bool(self.roles) and self.roles.keys() <= set(teams)
+
     def restore(self, tx: Tx, person: Person, now: datetime) -> None:
         """Restore a removed account; its earlier sessions stay ended."""
         account.require_current_rights(tx, person)
-        reach = account.reach(person)
-        if reach is not None and (self.row.is_admin or not self.roles or not self.roles.keys() <= set(reach)):
-            raise Forbidden("Only an admin of the installation may restore this account.")
         if user_store.get(tx, self.id) or user_store.by_email(tx, self.name):
             raise Conflict(f"There is an account for {self.name}; only a removed one is restored.")
         user_store.add(tx, replace(self.row, sessions_since=now, updated_at=now))

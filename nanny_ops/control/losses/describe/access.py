@@ -128,7 +128,7 @@ def change_user(context: Context, key: str) -> Found:
 
 
 def set_password(context: Context, key: str) -> Found:
-    """Describe a new password; whoever has typed it twice is not asked again."""
+    """Describe a new password."""
     person = context.person
     email = person.email if key == person.id else account.visible(context.tx, person, key).email
     yield Loss(code="sessions", text=f"The earlier password and sessions of {email} end.", names=[email], asks=False)
@@ -136,11 +136,13 @@ def set_password(context: Context, key: str) -> Found:
 
 def end_left_behind(context: Context, key: str) -> Found:
     """Describe the end of what a former operator has made."""
+    context.person.teams_for("admin")
     yield from _left_behind(left_behind.find(context.tx, context.person, context.now, key))
 
 
 def end_second_factor(context: Context, action: str) -> Found:
     """Describe the removal of the person's second factor, or of its recovery codes."""
+    context.person.allow("admin")
     yield from second_factor(context.tx, context.person.id, context.person.email, only_codes=action != "remove")
 
 
