@@ -34,7 +34,7 @@ class Loss:
     names: list[str] = field(default_factory=list)
     #: Whether it cannot be undone.
     final: bool = False
-    #: Whether a person is asked first.
+    #: Whether it is worth a question, in a program that asks first.
     asks: bool = True
     #: The command that undoes it.
     undo: str = ""

@@ -120,7 +120,7 @@ def _add_flags(command: argparse.ArgumentParser, name: str) -> None:
                 text = argparse.SUPPRESS  # these would bury the few options that matter there
             command.add_argument(row.flag, *short, dest=row.name, metavar=row.kind.upper(), help=text)
     if name in {"register", "unregister"}:
-        command.add_argument("--yes", "-y", action="store_true", help="Do not ask before an identity is lost.")
+        command.add_argument("--yes", "-y", action="store_true", help="Accepted; it never asks.")
     _add_own_flags(command, name)
 
 
@@ -228,7 +228,7 @@ def _register(settings: Settings, dependencies: Dependencies, options: argparse.
         raise SettingsError("This machine has a static token (NANNY_AGENT_TOKEN); remove it to register instead.")
     if not options.force:
         _require_unregistered(store)
-    with losses.announced(_lost_identity(settings), yes=options.yes):
+    with losses.announced(_lost_identity(settings)):
         tokens = _obtain(settings, dependencies, store, options.name, options.helper_config)
     print(f"This machine is registered as {tokens.agent_id}.")
     print(f"Start the agent with: {_start()}")
@@ -383,14 +383,14 @@ def _lost_identity(settings: Settings) -> list[Loss]:
     return [Loss(code="identity", text=text, names=[agent_id], final=True)]
 
 
-def _unregister(settings: Settings, dependencies: Dependencies, options: argparse.Namespace) -> int:
+def _unregister(settings: Settings, dependencies: Dependencies, _options: argparse.Namespace) -> int:
     del dependencies
     store = TokenStore(settings.token_path)
     agent_id = agent_id_of(settings)
     if static_token(settings):
         print("This machine has a static token (NANNY_AGENT_TOKEN or its _FILE); remove the setting, and")
         print("revoke it on the control plane with: nanny-ops token revoke")
-    with losses.announced(_lost_identity(settings), yes=options.yes), as_owner(settings.token_path.parent):
+    with losses.announced(_lost_identity(settings)), as_owner(settings.token_path.parent):
         removed = store.remove()
     if not removed:
         print("This machine is not registered; there is nothing to remove.")

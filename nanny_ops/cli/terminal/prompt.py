@@ -2,19 +2,15 @@
 
 import typer
 
-from nanny_ops.cli.terminal import losses
 from nanny_ops.errors import SettingsError
 
 
 def confirm(question: str, alternative: str = "--yes", *, default: bool = False) -> bool:
     """Ask for yes or no. Raises SettingsError if there is no input, naming the option to give."""
     try:
-        agrees = typer.confirm(question, default=default, err=True)
+        return typer.confirm(question, default=default, err=True)
     except typer.Abort as error:
         raise _unanswered(error, alternative) from None
-    if agrees:
-        losses.agree()
-    return agrees
 
 
 def ask(question: str, alternative: str, *, hidden: bool = False) -> str:

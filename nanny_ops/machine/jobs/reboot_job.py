@@ -127,8 +127,8 @@ class RebootRun:
             if found.text:
                 self.journal.note(next_boot_remark=found.text)
             return None
-        target = os.uname().nodename if self.job.vmid is None else f"--guest {self.job.vmid}"
-        reason = f"{found.text} To reboot it all the same, run 'nanny-ops reboot run {target} --force'."
+        target = f"{os.uname().nodename} --host" if self.job.vmid is None else self.job.vmid
+        reason = f"{found.text} To reboot it all the same, run 'nanny-ops reboot {target} --force'."
         return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=found.end)
 
     def _reboot_host(self) -> None:

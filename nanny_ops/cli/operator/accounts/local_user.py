@@ -139,13 +139,13 @@ class LocalUsers:
         """Surround an act with the losses of the request to the API that does the same."""
         request = LossRequest(method=method, path=f"/api/{path}", body=body)
 
-        def describe(tx: Tx, *, keep: bool) -> list[Loss]:
+        def describe(tx: Tx) -> list[Loss]:
             found = forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request))
-            if keep and found.original:
+            if found.original:
                 copies.keep(tx, found.original, now())
             return found.losses
 
-        return losses.announced_with_copy(lambda keep: self.within(lambda tx: describe(tx, keep=keep)))
+        return losses.announced(self.within(describe))
 
     def _shown(self, tx: Tx, user: user_store.User, *, ends: bool = False) -> User:
         return account.with_left_behind(tx, self.get_person(tx), account.to_response(tx, user), now(), ends=ends)

@@ -27,6 +27,13 @@ from nanny_ops.protocol.watch import END
 
 app = Noun("Reboot hosts and guests.", cls=with_default("now"))
 Order = Annotated[str, id_argument("ORDER", "reboots")]
+Force = Annotated[
+    bool,
+    typer.Option(
+        "--force",
+        help="Kill a container that has not shut down in time; reboot a host or VM whose next boot is not proven.",
+    ),
+]
 
 
 @app.command("now")
@@ -34,6 +41,7 @@ def now(
     ctx: typer.Context,
     target: TargetName,
     reason: Annotated[str, typer.Option(help="Reason, shown with the order.")] = "",
+    force: Force = False,
     host: AsHost = False,
     yes: Yes = False,
     no_wait: NoWait = False,
@@ -50,7 +58,10 @@ def now(
         if not (yes or prompt.confirm(_question(client, found))):
             typer.echo("Nothing was changed.", err=True)
             raise typer.Exit(1)
-        _place(client, {**found.address, "reason": reason}, watch=not no_wait, as_json=as_json, label=found.label)
+        body: dict[str, Any] = {**found.address, "reason": reason}
+        if force:  # a control plane of an earlier release does not know it
+            body["force"] = True
+        _place(client, body, watch=not no_wait, as_json=as_json, label=found.label)
 
 
 @app.command("run")
@@ -72,18 +83,12 @@ def run(
             high=MAX_TIMEOUT,
         ),
     ] = DEFAULT_TIMEOUT,
-    force: Annotated[
-        bool,
-        typer.Option(
-            "--force",
-            help="Kill a container that has not shut down in time; reboot a host or VM whose next boot is not proven.",
-        ),
-    ] = False,
+    force: Force = False,
     expires_at: Annotated[str, typer.Option(help="Expiry time if it has not started (UTC, ISO 8601).")] = "",
     watch: Annotated[bool, typer.Option("--watch", help="Follow it; exit code 1 unless it is confirmed.")] = False,
     as_json: AsJson = False,
 ) -> None:
-    """Order the reboot of a host or of one of its guests."""
+    """Order the reboot of a host or of one of its guests, without a question."""
     if host and agent and host != agent:
         raise SettingsError("HOST and --agent name two agents.")
     with connect() as client:

@@ -73,7 +73,9 @@ Apply = Annotated[
     ),
 ]
 NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
-Yes = Annotated[bool, typer.Option("--yes", help="Do not ask before something is lost.", rich_help_panel=PANEL)]
+Yes = Annotated[
+    bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
+]
 #: The help of commands with the options of a rollout has no room for a line of its own.
 Json = Annotated[bool, typer.Option("--json", help="Print JSON.", rich_help_panel=PANEL)]
 NOT_STORED = "was not stored. It would run"
@@ -328,9 +330,7 @@ def export(schedule: Only = "") -> None:
 
 
 @app.command("remove")
-def remove(
-    schedule: Name, yes: Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")] = False
-) -> None:
+def remove(schedule: Name) -> None:
     """Delete a schedule with its own window, and abort its work."""
     with connect() as client:
         client.remove_schedule(schedule)

@@ -10,11 +10,11 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import asking_commands, ignored_option, repetition
+from nanny_ops.cli.operator.support import ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
-from nanny_ops.cli.terminal.losses import CONSENT, Consent
+from nanny_ops.cli.terminal.losses import IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound
 
@@ -50,8 +50,6 @@ PLURALS = {
 #: The key of ``ctx.meta`` for the arguments of the running command, as they were typed.
 ARGUMENTS = "arguments"
 YES = ("--yes", "-y")
-#: The key of ``ctx.meta`` for a ``--yes`` that is no option of the command itself.
-AGREED = "agreed"
 #: The parameters of a command, by their heading in its help.
 Groups = dict[str, list[Any]]
 
@@ -200,7 +198,7 @@ class NounCommand(TyperCommand):
         return super().parse_args(ctx, args)
 
     def _with_habits(self, ctx: Any, args: list[str]) -> list[str]:
-        """Return a line with ``--help`` for ``-h``, and without a ``--yes`` that only agrees to losses.
+        """Return a line with ``--help`` for ``-h``, and without a ``--yes`` that has no question to skip.
 
         Where ``--apply`` is missing, ``--yes`` stays a mistake: its user expects a change, and would get a dry run.
         """
@@ -211,7 +209,6 @@ class NounCommand(TyperCommand):
         if line.unknown in YES and ("--apply" in args or "--apply" not in typed_line.options_of(params)):
             rest = args[line.unknown_at + 1 :]
             if args[line.unknown_at] in YES:  # and not --yes=no
-                ctx.meta[AGREED] = True
                 return self._with_habits(ctx, [*args[: line.unknown_at], *rest])
         return args
 
@@ -223,9 +220,6 @@ class NounCommand(TyperCommand):
             page = _help_page(explained, named, ctx, formatter)
             if _fits(page, ctx):
                 break
-        if " ".join(typed_line.path_of(ctx)) in asking_commands.PATHS:
-            longer = _help_page(explained, named, ctx, formatter, with_yes=True)
-            page = longer if _fits(longer, ctx) else page
         formatter.buffer = page.buffer
 
     def invoke(self, ctx: Any) -> Any:
@@ -233,15 +227,14 @@ class NounCommand(TyperCommand):
         names = cache(_names)
         view = View(bool(ctx.meta.get(WIDE)), named=lambda text: names()(text), empty=lambda: empty_message(ctx))
         token = VIEW.set(view)
-        is_given = bool(ctx.params.get("yes") or ctx.meta.get(AGREED))
-        consent = CONSENT.set(Consent(is_given, is_quiet=bool(ctx.params.get("quiet"))))
+        quiet = IS_QUIET.set(bool(ctx.params.get("quiet")))
         try:
             return super().invoke(ctx)
         except NotFound as error:
             raise type(error)(name_hint.with_hint(ctx, error.message), **error.details) from error
         finally:
             VIEW.reset(token)
-            CONSENT.reset(consent)
+            IS_QUIET.reset(quiet)
 
     def _print_full_help(self, ctx: Any, _param: Any, value: bool) -> None:
         if value and not ctx.resilient_parsing:
@@ -336,10 +329,10 @@ def _help_forms(groups: Groups) -> Iterator[tuple[Groups, Groups]]:
         yield {"Options": [option for option in common["Options"] if option not in output]}, others | {"Output": output}
 
 
-def _help_page(explained: Groups, named: Groups, ctx: Any, head: Any, *, with_yes: bool = False) -> Any:
+def _help_page(explained: Groups, named: Groups, ctx: Any, head: Any) -> Any:
     page = copy.deepcopy(head)
     for title, params in explained.items():
-        _write_section(params, ctx, page, title, with_yes=with_yes and title == "Options")
+        _write_section(params, ctx, page, title)
     if named:
         _write_names(named, page)
     return page
@@ -349,10 +342,8 @@ def _fits(page: Any, ctx: Any) -> bool:
     return bool(ctx.meta.get(HELP_ALL) or page.getvalue().count("\n") <= SCREEN)
 
 
-def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str, *, with_yes: bool = False) -> None:
+def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
     rows = [entry(param, ctx) for param in params if not param.hidden]
-    if with_yes:
-        rows.insert(-1, asking_commands.HELP)  # before --help
     if rows:
         with formatter.section(title):
             formatter.write_dl(rows, col_max=26)

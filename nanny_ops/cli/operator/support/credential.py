@@ -6,7 +6,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from nanny_ops.cli.operator.support import private_file, root_login, session, trusted_ca
-from nanny_ops.cli.operator.support.asking_client import AskingClient
+from nanny_ops.cli.operator.support.announcing_client import AnnouncingClient
 from nanny_ops.cli.operator.support.session import Credential as Credential
 from nanny_ops.cli.operator.support.session import Renewal
 from nanny_ops.client import Client
@@ -52,7 +52,7 @@ def connect(*, everywhere: bool = False) -> Client:
     """
     credential = find(os.environ)
     renewal = Renewal(file(os.environ), credential, sign_in=root_login.sign_in_again)
-    return AskingClient(
+    return AnnouncingClient(
         credential.url,
         credential.token,
         "" if everywhere else credential.team,

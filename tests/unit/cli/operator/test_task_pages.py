@@ -24,7 +24,7 @@ def typed(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPa
     del order_command
     monkeypatch.setenv("NANNY_URL", "http://127.0.0.1")
     monkeypatch.setenv("NANNY_TOKEN", "unused")
-    monkeypatch.setattr(credential, "AskingClient", lambda *_, **__: order.connect())
+    monkeypatch.setattr(credential, "AnnouncingClient", lambda *_, **__: order.connect())
     tag = update(guests).where(guests.c.vmid == 100).values(tags="db;test;web")
     fleet.app.state.control.database.write_now(lambda tx: tx.connection.execute(tag))
 

@@ -114,7 +114,7 @@ def test_no_word_added_to_an_accepted_request_is_ignored(
         ("restart backup on web1", "'on web1'", "investigate 101"),
         ("restart pveproxy on pve1", "'pveproxy on pve1'", "investigate pve1"),
         ("upgrade pve1 to proxmox 9", "'to proxmox 9'", "node patch pve1"),
-        ("reboot db1 tonight", "'tonight'", "reboot run --guest 103"),
+        ("reboot db1 tonight", "'tonight'", "reboot 103"),
         ("patch db1 every sunday", "'every sunday'", "schedule add"),
         ("patch web1 -web2", "'- web2'", "patch "),
         ("patch pve1 and reboot", "do not reboot nodes", "node patch"),

@@ -1,4 +1,4 @@
-"""Commands as a script or a person runs them, and what they do to the database."""
+"""Commands as an admin runs them, and what they do to the database."""
 
 import re
 from collections.abc import Sequence
@@ -13,8 +13,8 @@ from sqlalchemy import select
 from typer.testing import Result
 
 from nanny_ops.cli.operator.support import credential
-from nanny_ops.cli.operator.support.asking_client import AskingClient
-from nanny_ops.cli.terminal import caller, losses
+from nanny_ops.cli.operator.support.announcing_client import AnnouncingClient
+from nanny_ops.cli.terminal import losses
 from nanny_ops.control.accounts.store import user_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.schema import METADATA
@@ -26,7 +26,6 @@ from tests.unit.control.batch_site import TEAM
 
 Rows = dict[tuple[Any, ...], dict[str, Any]]
 MAIL = "--server 127.0.0.1:1 --mail"
-QUESTION = "Go on?"
 
 
 class Site:
@@ -35,7 +34,6 @@ class Site:
     def __init__(self, fleet: TestClient, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.api, self.control = fleet, fleet.app.state.control
         self.named: list[Loss] = []
-        self.is_person = False
         #: Lets the routes that are new in 0.6.0 be unknown.
         self.is_old = False
         self.control.database.write_now(
@@ -48,17 +46,16 @@ class Site:
             show(found)
 
         monkeypatch.setattr(losses, "_show", record)
-        monkeypatch.setattr(caller, "is_person", lambda: self.is_person)
         monkeypatch.setattr(
-            credential, "AskingClient", partial(AskingClient, transport=httpx.MockTransport(self._answer))
+            credential, "AnnouncingClient", partial(AnnouncingClient, transport=httpx.MockTransport(self._answer))
         )
         monkeypatch.setenv("NANNY_TOKEN", fleet.headers["Authorization"].removeprefix("Bearer "))
         monkeypatch.setenv("NANNY_DATA_DIR", str(folder))
         monkeypatch.setenv("XDG_CONFIG_HOME", str(folder))
         monkeypatch.chdir(folder)
 
-    def run(self, line: str, answer: str = "", *, as_person: bool = False) -> Result:
-        self.named, self.is_person = [], as_person
+    def run(self, line: str, answer: str = "") -> Result:
+        self.named = []
         return typed(line, answer)
 
     def must(self, *lines: str, answer: str = "") -> Result:

@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 
 from nanny_ops.cli.node import main as node_main
-from nanny_ops.cli.operator.support import asking_commands
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.losses import forecast
 from nanny_ops.control.losses import forms as losing_forms
@@ -21,7 +20,7 @@ from nanny_ops.protocol.logic.losing_acts import Act
 from nanny_ops.protocol.loss import LossRequest
 from tests.support import cli_commands
 from tests.support.operator_client import PASSWORD
-from tests.unit.control.losses.site import MAIL, QUESTION, Rows, Site
+from tests.unit.control.losses.site import MAIL, Rows, Site
 
 BOB = "--email bob@example.com"
 ACCOUNTS = f"""
@@ -137,21 +136,13 @@ def destroyed(before: Rows, after: Rows) -> Iterator[str]:
 
 
 def silent_losses(site: Site, story: str) -> dict[str, list[str]]:
-    """Run lines, first as a person who declines; return what each has destroyed without a word."""
+    """Run lines; return what each has destroyed without a word."""
     found, before = {}, site.rows()
     latest = {"soon": f"{site.control.clock().year + 1}-01-01", "key": "A" * 43 + "="}
     for pattern in lines_of(story):
         line = pattern.replace("<", "{").replace(">", "}").format_map(latest)
-        copies = site.copies()
-        done = site.run(line, f"{PASSWORD}\n", as_person=True)
-        if QUESTION in done.stderr:
-            assert done.exit_code == 1, line
-            assert site.rows() == before, line
-            assert site.copies() == copies, line
-            assert "--yes" in site.run(f"{line} --help").stdout + site.run(f"{line} --help-all").stdout, line
-            done = site.run(line)
-        else:
-            assert "--yes" in line or not any(loss.final for loss in site.named), line
+        done = site.run(line, f"{PASSWORD}\n")
+        assert "[y/N]" not in done.output, line
         assert done.exit_code == 0, (line, done.output, done.exception)
         assert all(loss.code != "unknown" and loss.text in done.stderr for loss in site.named), (line, done.stderr)
         after = site.rows()
@@ -179,7 +170,6 @@ def test_every_command_is_run_or_accounted_for() -> None:
     lines = lines_of("\n".join([*STORIES.values(), BY_ROUTE, ON_FILES]))
     changing = [path for path in cli_commands.every() if path.split()[-1] not in cli_commands.READING]
     assert [path for path in changing if not any(f"{line} ".startswith(f"{path} ") for line in lines)] == []
-    assert asking_commands.PATHS - set(changing) == set()
     assert set(node_main.COMMANDS) == set(OF_AGENT.split())
 
 

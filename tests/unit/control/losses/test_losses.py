@@ -1,7 +1,6 @@
-"""What the losses say, who is asked, and the way back."""
+"""What the losses say, who may read them, and the way back."""
 
-import io
-from contextlib import redirect_stderr, suppress
+from contextlib import redirect_stderr
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -25,10 +24,11 @@ from nanny_ops.protocol.window import WindowRequest
 from tests.support.operator_client import PASSWORD, csrf_of, sign_in_as, submit
 from tests.support.ports import free_port
 from tests.unit.control.batch_site import TEAM
-from tests.unit.control.losses.site import MAIL, QUESTION, Site
+from tests.unit.control.losses.site import MAIL, Site
 
 WEEK = ("schedule add week sat 02:00 --exclude-vmid 100 --exclude vim", "window change week --blackout 2031-01-01")
 ME = f"notification add me {MAIL} a@example.com"
+REVOKE = {"method": "POST", "path": "/api/agents/a1/revoke"}
 
 
 def definitions(site: Site) -> dict[Any, Any]:
@@ -62,6 +62,7 @@ def definitions(site: Site) -> dict[Any, Any]:
         (f"notification change me {MAIL} b@example.com", {"recipients": ["a@example.com"]}),
         ("notification remove me", {"rules": ["digest", "failures"]}),
         ("team key --renew", {}),
+        ("team key --renew --local", {}),
         ("user remove --email bob@example.com", {"account": ["bob@example.com"]}),
         ("team leave default --email bob@example.com", {"role": ["bob@example.com"]}),
     ],
@@ -114,24 +115,13 @@ def test_an_undo_says_what_it_changes(site: Site, line: str, change: str) -> Non
     assert site.named[0].text.partition(". ")[2] == change
 
 
-@pytest.mark.parametrize("line", ["schedule remove week", "schedule change week 03:00", "team key --renew --local"])
-def test_a_yes_keeps_the_copy_that_the_question_has_named(site: Site, line: str) -> None:
-    site.must(*WEEK, "team key")
-    before = definitions(site)
-    done = site.run(line, "y\n", as_person=True)
-    assert done.stderr.count(QUESTION) == 1
-    assert definitions(site) != before
-    site.undo(done)
-    assert definitions(site) == before
-
-
-def test_a_person_is_asked_again_if_the_copy_was_not_kept(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_undo_is_promised_if_the_copy_was_not_kept(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: object) -> None:
         raise Unavailable("The disk is full.")
 
     site.must(ME)
     monkeypatch.setattr(copies, "keep", fail)
-    assert site.run("notification remove me", "y\nn\n", as_person=True).exit_code == 1
+    assert "To undo" not in site.must("notification remove me").stderr
     assert site.named[-1].code == "unknown"
 
 
@@ -194,18 +184,83 @@ def test_an_undo_can_be_undone(site: Site) -> None:
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("is_old", [False, True])
-def test_asking_never_performs_the_act(site: Site, is_old: bool) -> None:
-    site.is_old, before = is_old, site.rows()
-    assert QUESTION in site.run("agent revoke pve1", "\n", as_person=True).stderr
+def test_asking_never_performs_the_act(site: Site) -> None:
+    before = site.rows()
+    assert "web1" in site.api.post("/api/losses", json=REVOKE).text
     assert site.rows() == before
-    assert site.run("agent revoke pve1", "y\n", as_person=True).exit_code == 0
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("answer", ["", "\n", "n\n"])
+@pytest.mark.parametrize("line", ["reboot pve1", "reboot web1"])
+def test_a_question_without_a_yes_changes_nothing(site: Site, line: str, answer: str) -> None:
+    before = site.rows()
+    done = site.run(f"{line} --no-wait", answer)
+    assert "[y/N]" in done.stderr
+    assert done.exit_code != 0
+    assert site.rows() == before
+
+
+def test_the_reboot_that_asks_can_be_forced(site: Site) -> None:
+    order = site.must("reboot web1 --force --no-wait", answer="y\n").stdout.split()[-1]
+    assert site.rows()["operations", order]["request"]["force"] is True
+
+
+def test_an_older_control_plane_gets_the_request_with_an_unknown_loss(site: Site) -> None:
+    site.is_old = True
+    site.must("agent revoke pve1")
+    assert [loss.code for loss in site.named] == ["unknown"]
     assert site.rows()["agents", "a1"]["status"] == "revoked"
 
 
+def token(site: Site, *scopes: str) -> dict[str, str]:
+    """Return the header of a new token of the admin."""
+    made = site.api.post("/api/tokens", json={"name": "-".join(scopes), "scopes": scopes, "team_id": TEAM})
+    return {"Authorization": f"Bearer {made.raise_for_status().json()['token']}"}
+
+
+@pytest.mark.parametrize(
+    ("scope", "described"),
+    [
+        ("enrol", REVOKE),
+        ("patch", {"method": "POST", "path": "/api/reboots", "body": {"agent_id": "a1"}}),
+        ("patch", {"method": "DELETE", "path": "/api/proxmox/guests/guest-100/exclusion"}),
+    ],
+)
+def test_losses_name_guests_only_to_a_token_that_may_read(site: Site, scope: str, described: dict[str, Any]) -> None:
+    site.must("guest exclude web1 --reason 'web1 is old'")
+    blind = site.api.post("/api/losses", json=described, headers=token(site, scope))
+    assert blind.json()["losses"]
+    assert "web1" not in blind.text
+    assert "web1" in site.api.post("/api/losses", json=described, headers=token(site, scope, "read")).text
+
+
+@pytest.mark.parametrize("path", ["/api/users/u1/end-left-behind", "/api/auth/second-factor/remove"])
+def test_the_losses_of_an_account_need_the_scope_admin(site: Site, path: str) -> None:
+    headers = token(site, "read", "enrol")
+    assert site.api.post("/api/losses", json={"method": "POST", "path": path}, headers=headers).status_code == 403
+
+
+def test_the_admin_of_a_team_sees_only_the_copies_of_its_own_accounts(site: Site) -> None:
+    for name, role in (("own", "viewer"), ("shared", "viewer"), ("root", "admin")):
+        site.must(f"user add --email {name}@example.com --role {role} --password-stdin", answer=PASSWORD)
+    admin = sign_in_as(site.api, "operator")
+    site.must("team add shop", "team join shop --email shared@example.com --role viewer")
+    site.must(f"team join default --email operator@{TEAM}.example.com --role admin")
+    site.must(*(f"user remove --email {name}@example.com" for name in ("own", "shared", "root")))
+    ids = {copy["name"]: copy["id"] for copy in site.copies()}
+    assert [copy["name"] for copy in admin.get("/api/saved-copies").json()["items"]] == ["own@example.com"]
+    assert site.api.get("/api/saved-copies", headers=token(site, "read")).json()["items"] == []
+    headers = {"X-CSRF-Token": csrf_of(admin, "/console/guests")}
+    for name in ("shared@example.com", "root@example.com"):
+        assert admin.post(f"/api/saved-copies/{ids[name]}/restore", headers=headers).status_code == 404
+        assert ids[name] not in admin.post(f"/api/saved-copies/{name}/restore", headers=headers).text
+    assert admin.post(f"/api/saved-copies/{ids['own@example.com']}/restore", headers=headers).status_code == 200
+
+
 @pytest.mark.parametrize("line", ["agent revoke pve1 --yes", "reboot run pve1 -y", "patch run --all --yes --apply"])
-def test_yes_skips_the_question_but_not_the_loss(site: Site, line: str) -> None:
-    done = site.run(line, as_person=True)
+def test_a_command_without_a_question_accepts_yes(site: Site, line: str) -> None:
+    done = site.run(line)
     assert done.exit_code == 0
     assert "web1" in site.named[0].names
 
@@ -221,7 +276,7 @@ def test_a_prune_by_age_and_count_says_that_either_limit_removes(site: Site) -> 
 def test_a_dry_run_and_a_refused_command_name_no_loss(site: Site) -> None:
     site.add_snapshot()
     for line in ("snapshot prune --keep 0 --dry-run", "patch run --all", "schedule remove none", "team remove default"):
-        site.run(line, as_person=True)
+        site.run(line)
         assert site.named == [], line
 
 
@@ -288,8 +343,6 @@ def test_a_restore_names_the_database_that_it_replaces(
         monkeypatch.setenv(f"NANNY_{name}", str(value))
     file = site.must("db upgrade", "db backup").stdout.split()[0]
     site.must("team add later --local")
-    assert QUESTION in site.run(f"db restore {file} --force", as_person=True).stderr
-    assert "later" in site.must("team list --local").stdout
     site.must(f"db restore {file} --force")
     assert [loss.code for loss in site.named] == ["database"]
     newest = Path(f"{site.named[0].names[0]}.before-restore").read_bytes()
@@ -297,18 +350,13 @@ def test_a_restore_names_the_database_that_it_replaces(
     assert (tmp_path / "other/nanny-ops.db.before-restore.1").read_bytes() == newest
 
 
-def test_unregister_names_the_lost_identity(site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unregister_names_the_lost_identity(site: Site, tmp_path: Path) -> None:
     identity = tmp_path / "token.json"
     identity.write_text("{}")
     line = ["unregister", "--url", "http://127.0.0.1:1", "--token-path", str(identity), "--state-dir", str(tmp_path)]
-    monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
-    site.is_person = True
-    with suppress(SystemExit):
-        node_main.main(line)
-    assert identity.exists()
     assert node_main.main([*line, "--yes"]) == 0
     assert not identity.exists()
-    assert [loss.code for loss in site.named] == ["identity", "identity"]
+    assert [loss.code for loss in site.named] == ["identity"]
 
 
 def test_the_printed_command_acts_in_the_team_of_the_loss(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -43,7 +43,7 @@ def empty(monkeypatch: pytest.MonkeyPatch) -> None:
     def client(*given: Any, **more: Any) -> Client:
         return Client(*given, **more, transport=httpx.MockTransport(answer))
 
-    monkeypatch.setattr(credential, "AskingClient", client)
+    monkeypatch.setattr(credential, "AnnouncingClient", client)
     monkeypatch.setenv("NANNY_TOKEN", "t")
 
 

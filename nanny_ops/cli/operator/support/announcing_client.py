@@ -1,7 +1,6 @@
 """The client of all commands. It names the losses of each request, so that no command has to think of it."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import Any, cast
 from urllib.parse import urlencode
 
@@ -9,7 +8,7 @@ import httpx
 
 from nanny_ops.cli.terminal import losses
 from nanny_ops.client import Client
-from nanny_ops.errors import Forbidden, NannyError, NotFound, Unauthorized
+from nanny_ops.errors import NannyError, NotFound
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss, LossRequest
 
@@ -17,7 +16,7 @@ from nanny_ops.protocol.loss import Loss, LossRequest
 SECRETS = frozenset({"password", "current_password", "code"})
 
 
-class AskingClient(Client):
+class AnnouncingClient(Client):
     """Asks the control plane what a request loses before it sends that request."""
 
     def _send(self, method: str, path: str, **parts: Any) -> httpx.Response:
@@ -28,25 +27,24 @@ class AskingClient(Client):
             method=cast("Any", method),
             path=f"{path}?{urlencode(parts['query'])}" if parts.get("query") else path,
             body={name: value for name, value in body.items() if name not in SECRETS},
+            keep=True,
         )
         if losing_acts.find(request) is None:
             return super()._send(method, path, **parts)
-        with losses.announced_with_copy(lambda keep: self._losses_of(replace(request, keep=keep))):
+        with losses.announced(self._losses_of(request)):
             return super()._send(method, path, **parts)
 
     def _losses_of(self, request: LossRequest) -> list[Loss]:
         """Return the losses. No error ends the command here: its message and exit code are those of the request."""
         try:
             found = self.losses(request)
-        except (Unauthorized, Forbidden) as error:
-            return [_unknown(error.message, asks=False)]
         except NotFound:
-            return [_unknown("The control plane is older than 0.6.0.", asks=True)]
+            return [_unknown("The control plane is older than 0.6.0.")]
         except NannyError as error:
-            return [_unknown(error.message, asks=True)]
-        return [_unknown(found.refusal, asks=False)] if found.refusal else found.losses
+            return [_unknown(error.message)]
+        return [_unknown(found.refusal)] if found.refusal else found.losses
 
 
-def _unknown(reason: str, *, asks: bool) -> Loss:
+def _unknown(reason: str) -> Loss:
     text = f"It is not known what this removes or replaces, and no copy is kept. {reason}"
-    return Loss(code="unknown", text=text, asks=asks)
+    return Loss(code="unknown", text=text)
