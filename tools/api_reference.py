@@ -14,6 +14,7 @@ from pydantic import TypeAdapter
 
 from nanny_ops import control, protocol
 from nanny_ops.control.app import create_app
+from nanny_ops.control.http.generated_clients import PLAIN_REQUIRED
 from nanny_ops.control.settings import Settings
 from tools import ROOT, generated_page
 from tools.generated_page import cell
@@ -29,8 +30,9 @@ answers are in [records](records.md). What holds for all routes, such as tokens,
 RECORDS_HEAD = """# Records
 
 Written by `./run docs` from the code. These are the bodies and answers of the [routes](api.md), and the data of events.
-Fields in bold must be sent, or are always in an answer. Sizes are bytes, instants ISO 8601 in UTC unless a field says
-otherwise. A list of the API answers a page: `items`, `total` of all pages, `limit` and `offset`.
+Fields in bold are always in an answer, and must be sent unless `careful` fills them in. Sizes are bytes, instants ISO
+8601 in UTC unless a field says otherwise.
+A list of the API answers a page: `items`, `total` of all pages, `limit` and `offset`.
 """
 Schema = dict[str, Any]
 #: Query parameters of every list.
@@ -103,7 +105,10 @@ def _record(name: str, schema: Schema, kind: type | None) -> str:
     rows = []
     for field, held in schema.get("properties", {}).items():
         shown = f"**`{field}`**" if field in needed else f"`{field}`"
-        rows.append(f"| {shown} | {_type(held)} | {cell(remarks.get(field, ''))} |")
+        remark = remarks.get(field, "")
+        if PLAIN_REQUIRED in held:
+            remark = f"{remark} Required unless the request is careful.".strip()
+        rows.append(f"| {shown} | {_type(held)} | {cell(remark)} |")
     if not rows:
         return f"\n## {name}\n\n{text}\n\n{_type(schema)}\n"
     return f"\n## {name}\n\n{text}\n\n| field | type | meaning |\n|---|---|---|\n" + "\n".join(rows) + "\n"

@@ -1,6 +1,7 @@
 """The OpenAPI document is fit to write a client against: readable names, and an answer with a type for every route."""
 
 import re
+from collections import Counter
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from fastapi.routing import APIRoute
 from nanny_ops.cli.operator.support.short_id import LISTS
 from nanny_ops.control.http.problem import FLAT
 from nanny_ops.control.routes import ROUTERS
+from nanny_ops.protocol.logic import careful
 from tools import api_reference
 
 VERBS = re.compile(
@@ -67,6 +69,29 @@ def is_typed(schema: dict[str, Any], document: dict[str, Any]) -> bool:
 def test_schema_names_are_plain_camel_case(document: dict[str, Any]) -> None:
     names = document["components"]["schemas"]
     assert [name for name in names if not re.fullmatch(r"[A-Z][A-Za-z]+", name)] == []
+
+
+def test_records_and_the_choices_of_their_fields_have_unique_titles(document: dict[str, Any]) -> None:
+    """A generator names its classes by them, and drops each answer that contains a second class of one name."""
+    titles: Counter[str] = Counter()
+    for schema in document["components"]["schemas"].values():
+        titles[schema["title"]] += 1
+        for name, field in schema.get("properties", {}).items():
+            if "enum" in field:
+                titles[schema["title"] + field.get("title", name).replace(" ", "")] += 1
+    assert [title for title, count in titles.items() if count > 1] == []
+
+
+def test_a_field_that_careful_fills_in_is_optional_and_declares_no_default(document: dict[str, Any]) -> None:
+    """A generated client would send the default, and so switch a protection off."""
+    schemas, filled = document["components"]["schemas"], careful.schedule({})
+    requests = [name for name, schema in schemas.items() if "careful" in schema.get("properties", ())]
+    assert "ScheduleDefinition" in requests
+    for request in (*requests, "PatchTermsInput"):
+        fields = schemas[request]["properties"]
+        names = fields.keys() & {*filled, *filled["policy"]}
+        assert [name for name in names if "default" in fields[name]] == [], request
+        assert names.isdisjoint(schemas[request].get("required", ())), request
 
 
 def test_the_form_of_errors_is_documented_as_its_route_declares_it(operations: dict[str, dict[str, Any]]) -> None:

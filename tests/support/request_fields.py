@@ -8,6 +8,7 @@ from functools import cache
 from typing import Any
 
 import nanny_ops
+from nanny_ops.control.http.generated_clients import PLAIN_DEFAULT
 from nanny_ops.protocol.logic.newer_fields import Release
 from tests.support.tree import ROOT
 from tools import api_reference
@@ -34,7 +35,7 @@ def released() -> dict[str, dict[str, Release]]:
 
 @cache
 def today() -> dict[str, dict[str, Schema]]:
-    """Return route -> path of a field -> its schema."""
+    """Return route -> path of a field -> its schema, with the default that it has without ``careful``."""
     document = api_reference.document()
     found = {}
     for path, operations in document["paths"].items():
@@ -53,7 +54,8 @@ def _fields(schema: Schema, named: dict[str, Schema], prefix: str = "") -> Itera
     if "items" in schema:
         yield from _fields(schema["items"], named, prefix)
     for name, field in schema.get("properties", {}).items():
-        yield prefix + name, field
+        plain = {"default": field[PLAIN_DEFAULT]} if PLAIN_DEFAULT in field else {}
+        yield prefix + name, field | plain
         yield from _fields(field, named, f"{prefix}{name}.")
 
 

@@ -140,6 +140,7 @@ SHARDS = (
         files=(
             *_tests("integration/control", "openapi", "playbook_api", "playbook_planes", "playbook_supervisor"),
             *_tests("integration/control", "nginx", "legacy_api"),
+            *_tests("e2e", "generated_client"),
         ),
     ),
     Shard("vm-kernel", files=_tests("machines", "vm_kernel"), images=("bootable",), processes=1),

@@ -7,6 +7,7 @@ from typing import Any
 from fastapi import FastAPI
 from fastapi.openapi.utils import get_openapi
 
+from nanny_ops.control.http import generated_clients
 from nanny_ops.control.http.problem import FLAT
 
 #: Paths that need no token.
@@ -75,6 +76,7 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
     text = json.dumps(document)
     for name in [name for name in parts["schemas"] if f'/schemas/{name}"' not in text]:
         del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
+    generated_clients.prepare(document)
     return document
 
 
