@@ -1,8 +1,9 @@
 """How templates write values."""
 
-import re
 from datetime import datetime
 
+from nanny_ops.control.support.shown_text import short as short
+from nanny_ops.control.support.shown_text import words as words
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import from_seconds, parse_stamp
@@ -21,24 +22,11 @@ _WORDS = {
 TONES = {outcome.value: "bad" for outcome in Outcome} | {
     word: name for name, words in _WORDS.items() for word in words.split()
 }
-#: Control characters, and those that reorder the text after them.
-_INVISIBLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\u202a-\u202e\u2066-\u2069]")
 
 
 def tone(word: str | None) -> str:
     """Return the tone of a status or outcome; an unfamiliar one never looks like success."""
     return TONES.get((word or "unknown").replace(" ", "_"), "plain")
-
-
-def words(keyword: object) -> str:
-    """Write ``nothing_to_do`` or ``guest.started`` with spaces."""
-    return str(keyword).replace("_", " ").replace(".", " ")
-
-
-def short(value: object, length: int = 64) -> str:
-    """Cut a text to a length, and make its control characters visible."""
-    text = "" if value is None else str(value)
-    return _INVISIBLE.sub("\ufffd", text if len(text) <= length else f"{text[: length - 1]}…")
 
 
 def number(value: object) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import NamedTuple
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 from nanny_ops.control.accounts.principal import Person, Role
 from nanny_ops.control.console.store import SEVERAL_NODES, SEVERAL_USERS
@@ -101,8 +101,3 @@ def proxmox_url(node_ip: str, resource: str) -> str:
         return ""
     host = f"[{address}]" if address.version == 6 else address
     return f"https://{host}:8006/#v1:0:={quote(resource, safe='')}"
-
-
-def node_url(node: str, cluster: str | None) -> str:
-    """Return the address that finds a node by its name."""
-    return "/console/nodes?" + urlencode({"name": node, "cluster": cluster or ""})

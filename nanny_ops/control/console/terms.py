@@ -10,6 +10,8 @@ from typing import NamedTuple
 import msgspec
 
 from nanny_ops.control.console.display import duration, plural, short, words
+from nanny_ops.control.orders.label import ORDER_LABELS as ORDER_LABELS
+from nanny_ops.control.orders.label import order_label as order_label
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.windows import rhythm
 from nanny_ops.protocol.logic import careful, schedule_words, target_key
@@ -23,21 +25,6 @@ from nanny_ops.protocol.window import WindowRequest
 
 #: How many things a confirmation names; it counts the others.
 NAMED = 8
-#: Kinds of orders and modes of patches whose own word is no good label.
-ORDER_LABELS = {
-    "dry-run": "Dry run",
-    "update": "Agent update",
-    "prune": "Snapshot removal",
-    "restart": "Service restart",
-    "playbook": "Playbook run",
-    "readiness": "Readiness check",
-}
-_DRAIN_LABELS = {
-    "check": "Node check",
-    "evacuate": "Node evacuation",
-    "start": "Start of guests",
-    "restore": "Return of guests",
-}
 #: The orders of a rollout's target whose own word is no good label.
 _STEP_LABELS = {
     "check": "dry run",
@@ -95,18 +82,6 @@ class SimpleRule(NamedTuple):
     days: list[str]
     week: str
     start: str
-
-
-def order_label(order: Order) -> str:
-    """Return what an order is called, such as ``Dry run``."""
-    if order.kind == "drain":
-        return _DRAIN_LABELS[order.spec["action"]]
-    if order.spec.get("release_upgrade"):
-        return "Release upgrade"
-    if order.kind == "rollout" and order.spec.get("by_hand"):
-        return "Patch request"
-    key = order.spec.get("mode", "") if order.kind == "patch" else order.kind
-    return ORDER_LABELS.get(key, words(order.kind).capitalize())
 
 
 def step_label(step: str) -> str:

@@ -18,6 +18,7 @@ from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person, Role
 from nanny_ops.control.console import advice, asset, directory, display, navigation, terms
 from nanny_ops.control.console.form import FormState
+from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
 from nanny_ops.control.losses import forms as losing_forms
@@ -147,6 +148,6 @@ TEMPLATES.filters.update(
     size=units.size,
 )
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
-TEMPLATES.globals.update(node_url=navigation.node_url, terms=terms, schedule_words=schedule_words)
+TEMPLATES.globals.update(node_url=node_url, terms=terms, schedule_words=schedule_words)
 TEMPLATES.globals.update(can_lose=losing_forms.find)
 TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from nanny_ops.control.activity.attention import GUESTS, GuestCounts, Item
 from nanny_ops.control.activity.overview import Overview
-from nanny_ops.control.activity.pages.attention import GUESTS, GuestCounts, Item
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry
 from nanny_ops.control.guest_state.store import Machine

@@ -4,9 +4,9 @@ from typing import Annotated
 
 from fastapi import Form, Query, Response
 
-from nanny_ops.control.activity import overview
+from nanny_ops.control.activity import attention, overview
 from nanny_ops.control.activity.overview import Overview
-from nanny_ops.control.activity.pages import attention, figures, first_steps
+from nanny_ops.control.activity.pages import figures, first_steps
 from nanny_ops.control.console import directory, shared_read
 from nanny_ops.control.console.page import AsVisit, Visit, make_router
 from nanny_ops.control.fleet.pages.guest import all_guests

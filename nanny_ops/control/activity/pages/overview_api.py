@@ -1,7 +1,6 @@
-"""The overview for ``nanny-ops status``; it is here since it shares the list of the first page."""
+"""The overview for ``nanny-ops status``, with the list of the console's first page."""
 
-from nanny_ops.control.activity import overview
-from nanny_ops.control.activity.pages import attention
+from nanny_ops.control.activity import attention, overview
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.guest_state import nights, seen

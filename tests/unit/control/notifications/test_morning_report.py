@@ -14,8 +14,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.cli.operator.notifications.notification import MAIL_RULES
-from nanny_ops.control.activity import overview
-from nanny_ops.control.activity.pages import attention
+from nanny_ops.control.activity import attention, overview
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import guest_search

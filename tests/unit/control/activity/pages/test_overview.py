@@ -6,7 +6,7 @@ from typing import Any
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.activity.pages import attention
+from nanny_ops.control.activity import attention
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx

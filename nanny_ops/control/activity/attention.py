@@ -8,15 +8,15 @@ from typing import Any
 
 from nanny_ops.control.activity.overview import MAX_SHOWN, Overview
 from nanny_ops.control.advisories.attention import MAX_NAMED, CveAttention
-from nanny_ops.control.console import display, terms
-from nanny_ops.control.console.display import plural, short, words
-from nanny_ops.control.console.navigation import node_url
 from nanny_ops.control.findings.finding_service import by_kind
 from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
+from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.task import BACKUPS
 from nanny_ops.control.guest_state.present import State
+from nanny_ops.control.orders.label import order_label
+from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import headline
 from nanny_ops.protocol.rollout import Rollout
@@ -155,13 +155,13 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
 
     for row in fleet.maintenances:
         url, title = f"/console/maintenances/{row.order.id}", f"Maintenance of {short(row.name)} is {row.state}"
-        yield Item(display.tone(row.state), url, title, row.order.reason, row.order.updated_at)
+        yield Item("bad" if row.state == "halted" else "warn", url, title, row.order.reason, row.order.updated_at)
 
     yield from (_rollout_item("bad", rollout) for rollout in fleet.rollouts if rollout.state == "halted")
 
     for row in fleet.failures:
         order = row.order
-        title = f"{terms.order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
+        title = f"{order_label(order)} of {short(row.name)}: {words(order.outcome or order.status)}"
         yield Item("bad", f"{ORDERS}/{order.id}", title, order.reason, order.finished_at)
     if fleet.failure_count > len(fleet.failures):
         yield Item("bad", f"{ORDERS}?state=failed", f"More failed orders: {fleet.failure_count - len(fleet.failures)}")
@@ -203,14 +203,14 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         if guest_search.updates_of(host) == "security" and host.waits.security > fleet.held.fixes.get(key, 0)
     }
     if exposed := [entry for entry in guests.exposed if fixes[entry.guest.id] > 0]:
-        title = f"Security updates for {plural(len(exposed), 'guest')}"
-        packages = plural(sum(fixes[entry.guest.id] for entry in exposed), "package")
+        title = f"Security updates for {counted(len(exposed), 'guest')}"
+        packages = counted(sum(fixes[entry.guest.id] for entry in exposed), "package")
         left = [f"{short(entry.guest.name)}: {entry.upkeep.left}" for entry in exposed if entry.upkeep.left]
         detail = " ".join([f"{packages} pending.", *left[:FIRST_FEW]]) if left else f"{packages} to install."
         item = Item("bad", f"{GUESTS}?updates=security&sort=updates", title, detail)
         yield _with_next_run(fleet, item, {entry.guest.id: entry.upkeep for entry in exposed})
     if hosts:
-        yield _with_next_run(fleet, Item("bad", AGENTS, f"Security updates for {plural(len(hosts), 'host')}"), hosts)
+        yield _with_next_run(fleet, Item("bad", AGENTS, f"Security updates for {counted(len(hosts), 'host')}"), hosts)
 
 
 def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessment]) -> Item:
@@ -246,7 +246,7 @@ def _doubtful_work(fleet: Overview) -> Iterator[Item]:
 
     warned = [(schedule, schedule.warnings) for schedule in fleet.schedules if schedule.warnings]
     for schedule, warnings in warned[:FIRST_FEW]:
-        title = f"Schedule {short(schedule.name)} may not work as ordered: {plural(len(warnings), 'warning')}"
+        title = f"Schedule {short(schedule.name)} may not work as ordered: {counted(len(warnings), 'warning')}"
         yield Item("warn", f"{SCHEDULES}/{schedule.id}", title, " ".join(warnings[:2]))
     yield from _more(warned, "warn", SCHEDULES, "schedules with warnings")
 
@@ -289,9 +289,9 @@ def _findings(fleet: Overview) -> Iterator[Item]:
 
 def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     if guests.reboots:
-        yield Item("warn", f"{GUESTS}?updates=reboot", f"Reboot required for {plural(guests.reboots, 'guest')}")
+        yield Item("warn", f"{GUESTS}?updates=reboot", f"Reboot required for {counted(guests.reboots, 'guest')}")
     if hosts := [host for host in fleet.hosts.values() if host.brief["restart_required"]]:
-        yield Item("warn", AGENTS, f"Reboot required for {plural(len(hosts), 'host')}")
+        yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}")
 
 
 def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
@@ -306,21 +306,21 @@ def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     yield from _more(clusters, "unknown", NODES, "unknown clusters")
 
     if nodes := _with_status(fleet.nodes, "unknown"):
-        yield Item("unknown", NODES, f"Status unknown for {plural(len(nodes), 'node')}")
+        yield Item("unknown", NODES, f"Status unknown for {counted(len(nodes), 'node')}")
     if count := len(guests.unreported):
-        title = f"Status unknown for {plural(count, 'guest')}"
+        title = f"Status unknown for {counted(count, 'guest')}"
         yield Item("unknown", f"{GUESTS}?status=unknown", title, f"No agent reports {_names(guests.unreported)}.")
 
 
 def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
     if count := len(guests.unchecked):
-        title = f"Updates unknown for {plural(count, 'guest')}"
+        title = f"Updates unknown for {counted(count, 'guest')}"
         detail = f"A dry run of {_names(guests.unchecked)} finds them and changes nothing."
         yield Item("unknown", f"{GUESTS}?updates=unknown", title, detail)
     if hosts:
-        yield Item("unknown", AGENTS, f"Updates unknown for {plural(hosts, 'host')}", "There is no current check.")
+        yield Item("unknown", AGENTS, f"Updates unknown for {counted(hosts, 'host')}", "There is no current check.")
     if guests.unrated:
-        title = f"Unrated updates for {plural(guests.unrated, 'guest')}"
+        title = f"Unrated updates for {counted(guests.unrated, 'guest')}"
         detail = "A repository does not mark security updates, or could not be read."
         yield Item("unknown", f"{GUESTS}?updates=pending", title, detail)
 
