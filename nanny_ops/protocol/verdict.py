@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple, get_args
 
 from nanny_ops.protocol.image_name import short
@@ -42,7 +42,7 @@ TONES: dict[Level, Tone] = {
 DOWN: frozenset[Level] = frozenset({"degraded", "unknown"})
 PASSED: frozenset[Level] = frozenset({"success", "warning"})
 #: Reasons that tell the way back of a guest that stays broken.
-_WAY_BACK = ("state_outside", "restorable")
+WAY_BACK = ("state_outside", "restorable")
 #: Services and packages that a sentence names.
 NAMED = 5
 
@@ -376,6 +376,11 @@ class Breakage:
     changes: list[str] = field(default_factory=list)
 
     @property
+    def symptom(self) -> str:
+        """Return what broke, as the beginning of a line."""
+        return _capitalized(self.what)
+
+    @property
     def suspect(self) -> str:
         """Return the sentence about the suspect; empty if there is none."""
         if self.changes:
@@ -389,7 +394,7 @@ class Breakage:
         """Return a line for each part that is known."""
         is_told = self.line.rstrip(".") in self.what
         said = "" if is_told else f'{self.subject} said: "{self.line}"'
-        return [text for text in (_capitalized(self.what), said, self.suspect) if text]
+        return [text for text in (self.symptom, said, self.suspect) if text]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -416,6 +421,21 @@ class TargetVerdict:
         """Return whether a loss has outlasted its rollback. The level hides that, since no update is at fault."""
         return self.reason("loss_stays") is not None
 
+    @property
+    def is_restored(self) -> bool:
+        """Return whether a rollback has ended what its patch broke."""
+        return self.reason(Outcome.ROLLED_BACK) is not None and self.level not in DOWN and not self.has_lasting_loss
+
+    @property
+    def may_go_back(self) -> bool:
+        """Return whether a rollback could mend its target, and none was tried or may be under way."""
+        return self.level in DOWN and not self.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED, "running")
+
+    def repair_only(self) -> "TargetVerdict":
+        """Return it with only the reasons that speak of a repair, or of the way back."""
+        reasons = [reason for reason in self.reasons if reason.entry.level in DOWN or reason.code in WAY_BACK]
+        return replace(self, reasons=reasons)
+
     def reason(self, *codes: str) -> VerdictReason | None:
         """Return its first reason with one of these codes."""
         return next((reason for reason in self.reasons if reason.code in codes), None)
@@ -430,15 +450,23 @@ class TargetVerdict:
         own: Level = self.level if self.level in LEVELS else "unknown"
         return LEVELS.index(own) <= LEVELS.index(level)
 
+    def summary(self) -> str:
+        """Return its worst reason, without a detail that would repeat what broke."""
+        if not self.reasons:
+            return ""
+        first = self.reasons[0]
+        if self.breakage and self.breakage.lines() and first.code in _TOLD_BY_BREAKAGE:
+            return first.entry.sentence
+        return first.describe()
+
     def headlines(self) -> list[str]:
         """Return what no summary may cut: its state, what broke, the decisive line, the suspect, and the lost time."""
         if not self.reasons:
             return []
-        first, broken = self.reasons[0], self.breakage.lines() if self.breakage else []
-        lines = [first.entry.sentence if broken and first.code in _TOLD_BY_BREAKAGE else first.describe(), *broken]
+        lines = [self.summary(), *(self.breakage.lines() if self.breakage else ())]
         if self.discarded_seconds is not None:
             lines.append(self.lost_data())
-        return lines + [reason.describe() for reason in self.reasons[1:] if reason.code in _WAY_BACK]
+        return lines + [reason.describe() for reason in self.reasons[1:] if reason.code in WAY_BACK]
 
     def lost_data(self) -> str:
         """Return the sentence about the data that a rollback has discarded; empty if that time is unknown."""
@@ -454,7 +482,7 @@ class TargetVerdict:
         """Return a line for each reason but the first, without a detail that an earlier line has."""
         told, lines = " ".join(self.headlines()).lower(), []
         for reason in self.reasons[1:]:
-            if reason.code in _WAY_BACK:
+            if reason.code in WAY_BACK:
                 continue
             is_told = bool(reason.detail) and reason.detail.rstrip(".").lower() in told
             is_told |= reason.code == Outcome.ROLLED_BACK and self.breakage is not None
@@ -479,19 +507,24 @@ class TargetVerdict:
         ``guest`` stands in commands in place of the VMID.
         """
         lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
-        remedies = []
+        remedies, names_rollback = [], False
         for reason in self.reasons:
             remedy = reason.entry.remedy
             advises = reason.entry.advises
             if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:
                 remedy = UPGRADE_REMEDIES[reason.code]
                 advises = "rollback" if reason.code == Outcome.UNHEALTHY else ""
+            names_rollback |= advises == "rollback"
             if advises == "rollback" and self.reason("running"):  # the step may be that rollback, or the check after it
                 remedies.append("Wait for the end of that step; 'nanny-ops status' then says what is left to do.")
             elif advises == "rollback" and lacks_snapshot:
                 remedies.append("Check and repair it.")
             elif remedy and not (advises == "order" and is_shown):
                 remedies.append(remedy)
+        if self.may_go_back and snapshot and not (lacks_snapshot or names_rollback):
+            remedies.insert(1, f"Or go back with {_ROLL_BACK}.")
+        elif self.may_go_back and self.reason("restorable"):
+            remedies.insert(1, "Or restore its backup from before the patch.")
         guest, text = guest or target.partition(":")[2], " ".join(dict.fromkeys(remedies))
         text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or guest}")
         return text.replace("GUEST", guest).replace("ORDER", order_id or "ORDER").replace("`", "'")
@@ -513,7 +546,7 @@ def remarks(verdicts: Iterable[TargetVerdict], *, outcomes: bool = False) -> lis
         for verdict in verdicts
         for reason in verdict.reasons
         if TONES[reason.entry.level] != "plain" and (outcomes or reason.code not in _OF_OUTCOMES)
-        if reason.code not in _WAY_BACK
+        if reason.code not in WAY_BACK
     )
     return [f"{number:,} {words}" for (_, words), number in sorted(found.items())]
 

@@ -65,7 +65,7 @@ def check_before(
             and repair_check.is_shown(run.tx, own.damage, check)
             and not repair_check.stays_unknown(own.damage, [check, child])
         ):
-            failure_history.repaired(run.tx, target.place, own.damage.order_id)
+            failure_history.repaired(run.tx, target.place, own.damage.order_id, run.now)
             run.suspects = None
     ask_gate(run, machine)
     if check is None and _may_be_outdated(run, target, child):

@@ -109,7 +109,7 @@ def _patch_again(run: Run, target: Target, check: StoredOrder) -> None:
     if watch is not None and watch.result != "healthy":
         transition.fail(run, target, Outcome.UNHEALTHY, watch.reason)
         return
-    failure_history.repaired(run.tx, target.place, target.orders.patch)
+    failure_history.repaired(run.tx, target.place, target.orders.patch, run.now)
     run.suspects = None
     transition.go_to(run, target, replace(target, orders=replace(target.orders, probe="")), "patch")
 

@@ -6,6 +6,7 @@ Sizes are bytes, instants ISO 8601 in UTC; None means that the value is not know
 from dataclasses import dataclass, field
 from typing import Any
 
+from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.upkeep import UpkeepState
@@ -119,6 +120,10 @@ class GuestRow(Measured):
     template: bool | None
     moved_at: str | None
     upkeep: GuestUpkeep
+    #: Whether its patches have left it working; a control plane before 0.7.0 does not say.
+    condition: Condition | None = None
+    #: Null unless it needs attention, or a failure still keeps an update from it.
+    story: Story | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,10 +1,12 @@
 """List and show clusters, nodes, guests, storages and failed tasks."""
 
 from collections.abc import Callable
+from dataclasses import asdict, replace
 from typing import Annotated, Any, Literal, get_args
 
 from fastapi import Query
 
+from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import fleet
 from nanny_ops.control.fleet.store.proxmox_store import GuestFilter
@@ -14,6 +16,7 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import IdPrefix, Listed, Page, Paging
 from nanny_ops.control.http.problem import check_choice
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.patching.failure import story
 from nanny_ops.control.state import Control, State
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.pve.proxmox import GuestStatus, StorageStatus
@@ -97,7 +100,12 @@ async def list_guests(
         fact=fact,
         gone=gone,
     )
-    return await _list(control, page, lambda tx: fleet.guests(tx, person, page.limit, page.offset, wanted, now))
+
+    def read(tx: Tx) -> fleet.Page:
+        found = fleet.guests(tx, person, page.limit, page.offset, wanted, now)
+        return replace(found, items=_with_stories(tx, person, found.items))
+
+    return await _list(control, page, read)
 
 
 @router.get("/storages", response_model=Listed[wire.StorageRow], responses=UNKNOWN_SCOPE)
@@ -151,7 +159,8 @@ async def get_node(key: str, person: AsPerson, control: Control) -> dict[str, An
 @router.get("/guests/{key}", response_model=wire.GuestDetail, responses=UNKNOWN)
 async def get_guest(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one guest with all reported data and the quality of each section."""
-    return await control.database.read(lambda tx: fleet.guest(tx, person, key, control.clock()))
+    now = control.clock()
+    return await control.database.read(lambda tx: _with_stories(tx, person, [fleet.guest(tx, person, key, now)])[0])
 
 
 @router.get("/storages/{key}", response_model=wire.StorageDetail, responses=UNKNOWN)
@@ -164,6 +173,14 @@ async def get_storage(key: str, person: AsPerson, control: Control) -> dict[str,
 async def get_task(key: str, person: AsPerson, control: Control) -> dict[str, Any]:
     """Show one task that failed, by id or UPID."""
     return await control.database.read(lambda tx: fleet.task(tx, person, key, control.clock()))
+
+
+def _with_stories(tx: Tx, person: Person, guests: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    stories, rows = story.by_id(tx, person.teams), []
+    for guest in guests:
+        own = stories.get(guest["id"], story.SOUND)
+        rows.append({**guest, "condition": asdict(own.condition), "story": asdict(own.story) if own.story else None})
+    return rows
 
 
 async def _list(control: State, page: Page, query: Callable[[Tx], fleet.Page]) -> Rows:

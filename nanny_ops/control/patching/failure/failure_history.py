@@ -23,6 +23,7 @@ from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
+from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
@@ -75,6 +76,10 @@ class FailureHistory:
     #: A loss that has outlasted a rollback, until it is back or accepted. It keeps no update from the target.
     loss: Damage | None = None
     lost_at: datetime = EPOCH
+    #: The last failure that has left no damage, while anything of that is held.
+    harm: Harm | None = None
+    #: When a rollback, a check or an admin's word has last ended a loss.
+    restored_at: datetime = EPOCH
     search: Search = field(default_factory=Search)
     #: Suspects that a user has released, until they are installed or break it again.
     released: list[Version] = field(default_factory=list)
@@ -100,6 +105,11 @@ class FailureHistory:
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
         return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released or self.allowed)
+
+    @property
+    def damaged_at(self) -> datetime:
+        """Return since when it has its damage, to which later patches may have added."""
+        return (self.damage and self.damage.since) or self.broken_at
 
     @property
     def suspects(self) -> list[Version]:
@@ -275,6 +285,8 @@ def record(
         before=old,
     )
     new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
+    if verdict.is_restored or ((old.damage or old.loss) and not (new.damage or new.loss)):
+        new = replace(new, restored_at=patch.finished_at or patch.created_at)
     # A second verdict on the same patch must not undo a release.
     put(tx, status, new.releasing(stored.released) if stored.order_id == patch.id else new)
 
@@ -320,12 +332,12 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
         put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
 
 
-def repaired(tx: Tx, place: Place, order_id: str) -> None:
+def repaired(tx: Tx, place: Place, order_id: str, now: datetime) -> None:
     """Record that a target was seen as healthy as before a patch; that says nothing about an earlier loss."""
     status = patch_status_store.find(tx, *place)
     own = of(status)
     if status is not None and own.damage is not None and own.damage.order_id == order_id:
-        put(tx, status, replace(own, damage=None))
+        put(tx, status, replace(own, damage=None, restored_at=now))
 
 
 def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
@@ -336,7 +348,7 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
         return
     audit.note(tx, "patch.accept_loss", damage.order_id, now, status.team_id, name=own.name, loss=damage.text)
     accepted = sorted(set(own.accused)) if own.damage else own.accepted
-    put(tx, status, replace(own, damage=None, loss=None, accepted=accepted))
+    put(tx, status, replace(own, damage=None, loss=None, accepted=accepted, restored_at=now))
 
 
 def _after(
@@ -347,7 +359,7 @@ def _after(
     is_down = verdict.level in DOWN
     if not (is_down or verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)):
         if verdict.level not in PASSED and verdict.breakage and not patch_upgrade.is_upgrade(patch):
-            return _after_stop(tx, old, patch, changes)
+            return _after_stop(tx, old, patch, verdict, changes)
         if verdict.level not in PASSED and not verdict.changed:
             return old
         return _after_harmless(tx, old, patch, verdict, changes)
@@ -356,7 +368,11 @@ def _after(
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
     if is_down:
         damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
-        new = replace(new, damage=old.damage.adding(damage) if old.damage else damage, in_a_row=old.in_a_row)
+        damage = old.damage.adding(damage) if old.damage else replace(damage, since=new.broken_at)
+        new = replace(new, damage=damage, harm=None, in_a_row=old.in_a_row)
+    else:
+        harm = Harm.of(patch.id, verdict)
+        new = replace(new, harm=old.harm.adding(harm) if old.harm and is_try else harm)
     if verdict.level == "unknown" or patch_upgrade.is_upgrade(patch):  # nothing says that an update is at fault
         return new
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
@@ -396,10 +412,13 @@ def _after_harmless(
         return replace(new, damage=None)  # only an installation shows that it bears one
     installed = {(change.name, change.version) for change in changes}
     search = old.search.after_pass(installed, pending, reading.unasked(patch, report, pending))
-    return replace(new, in_a_row=0, damage=None, search=search)
+    harm = old.harm if search.blamed or search.pool or new.is_half_installed else None
+    return replace(new, in_a_row=0, damage=None, harm=harm, search=search)
 
 
-def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequence[PackageChange]) -> FailureHistory:
+def _after_stop(
+    tx: Tx, old: FailureHistory, patch: StoredOrder, verdict: TargetVerdict, changes: Sequence[PackageChange]
+) -> FailureHistory:
     """Return the history after a patch in which dpkg has failed for some packages, while the services work on."""
     (report,) = _reports(tx, patch, ())
     names = {bare_name(one.name) for one in refused(report)}
@@ -412,6 +431,7 @@ def _after_stop(tx: Tx, old: FailureHistory, patch: StoredOrder, changes: Sequen
         old,
         broken_at=patch.finished_at or patch.created_at,
         broke_clone=False,
+        harm=Harm.of(patch.id, verdict),
         is_half_installed=report.leaves_half_installed,
         search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
         allowed=[version for version in old.allowed if version not in failed],

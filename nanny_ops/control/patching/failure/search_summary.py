@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.protocol.search import STOPS, SearchRecord
 from nanny_ops.protocol.text.duration import in_words
 from nanny_ops.protocol.text.plural import counted
@@ -31,7 +32,7 @@ def _code(record: SearchRecord) -> str:
     return "repaired_first" if first.result == "repaired" else "search_resumed"
 
 
-def lost_data(record: SearchRecord) -> str:
+def lost_data(record: SearchRecord | Harm) -> str:
     """Return the sentence on the data that all rollbacks have discarded; empty without any."""
     seconds = record.discarded_seconds
     if record.rollbacks == 1 and seconds is None:

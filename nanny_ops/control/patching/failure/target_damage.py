@@ -9,7 +9,7 @@ from nanny_ops.control.patching.options import UNIT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import Abilities, PatchReport, ServiceChange
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
-from nanny_ops.protocol.verdict import TargetVerdict
+from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
 
 #: Losses that one look at a unit or a port cannot tell from health.
 _UNSEEN = frozenset({"crashing", "loopback", "disabled", "cannot_start", "stopped", "unaccepted", "deserted"})
@@ -35,6 +35,9 @@ class Damage:
     own_probes: list[Probe] = field(default_factory=list)
     #: Whether the health check has come to no result, so that a patch without one cannot end the doubt.
     is_health_unknown: bool = False
+    #: The verdict behind the text, and the end of its patch; None if a release before 0.7.0 has stored it.
+    verdict: TargetVerdict | None = None
+    since: datetime | None = None
 
     @classmethod
     def of(
@@ -59,7 +62,21 @@ class Damage:
             failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
             own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
             is_health_unknown=any(report.watch and report.watch.result == "unknown" for report in reports),
+            verdict=replace(verdict, search=None),
         )
+
+    @property
+    def known_verdict(self) -> TargetVerdict:
+        """Return its verdict, or as much of that as an earlier release has stored."""
+        if self.verdict is not None:
+            return self.verdict
+        reason = VerdictReason(code="health_unknown" if self.is_health_unknown and not self.lost else "unhealthy")
+        return TargetVerdict(level=reason.entry.level, reasons=[reason])
+
+    @property
+    def is_only_doubt(self) -> bool:
+        """Return whether no check has seen a loss, nor that there is none."""
+        return self.known_verdict.level == "unknown"
 
     @property
     def needs_comparison(self) -> bool:
@@ -78,6 +95,7 @@ class Damage:
             failed_probes=sorted({*self.failed_probes, *later.failed_probes}),
             own_probes=[*self.own_probes, *(probe for probe in later.own_probes if probe not in self.own_probes)],
             is_health_unknown=self.is_health_unknown or later.is_health_unknown,
+            verdict=later.verdict if self.is_only_doubt and not later.is_only_doubt else self.verdict,
         )
 
     def describe(self, broken_at: datetime) -> str:

@@ -1,0 +1,34 @@
+"""The last failure that a target has survived, kept for its story, since retention deletes the order."""
+
+from dataclasses import dataclass, replace
+from typing import Self
+
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.verdict import TargetVerdict
+
+
+@dataclass(frozen=True, kw_only=True)
+class Harm:
+    """A patch that was rolled back, broke a clone, or stopped at a package."""
+
+    order_id: str
+    verdict: TargetVerdict
+    #: Those of the patch and of its tries, and the time whose writes they have discarded, if all of that is known.
+    rollbacks: int = 0
+    discarded_seconds: int | None = None
+
+    @classmethod
+    def of(cls, order_id: str, verdict: TargetVerdict) -> Self:
+        """Read the verdict on a patch."""
+        return cls(
+            order_id=order_id,
+            verdict=replace(verdict, search=None),
+            rollbacks=1 if verdict.reason(Outcome.ROLLED_BACK) else 0,
+            discarded_seconds=verdict.discarded_seconds,
+        )
+
+    def adding(self, failed_try: Self) -> Self:
+        """Return the harm after one of its tries has failed too."""
+        times = [one.discarded_seconds for one in (self, failed_try) if one.rollbacks]
+        seconds = sum(filter(None, times)) if times and None not in times else None
+        return replace(self, rollbacks=self.rollbacks + failed_try.rollbacks, discarded_seconds=seconds)

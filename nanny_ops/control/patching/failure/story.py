@@ -1,0 +1,182 @@
+"""The story of a guest or a host as it is today. Lists ask too, so it reads no order."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guests import naming
+from nanny_ops.control.guests.store import record_store
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import condition, failure_history, held_versions, search_summary, way_back
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.failure.way_back import WayBack
+from nanny_ops.protocol.condition import Condition, Story
+from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.search import HeldVersion
+from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.verdict import CODES, WAY_BACK, Breakage, TargetVerdict
+
+RESTORED = "The rollback restored it."
+
+
+@dataclass(frozen=True, kw_only=True)
+class TargetStory:
+    """A guest or a host with its condition. It has a story if it needs attention, or a failure still has effects."""
+
+    name: str = ""
+    condition: Condition = condition.WORKS
+    story: Story | None = None
+
+
+#: A target of which no failure is known.
+SOUND = TargetStory()
+
+
+def at(tx: Tx, team_id: str, place: Place) -> TargetStory:
+    """Return the condition and story of one target."""
+    return _of_histories(tx, team_id, {place: failure_history.at(tx, place)})[place]
+
+
+def of_team(tx: Tx, team_id: str) -> dict[Place, TargetStory]:
+    """Return those of a team by place, also of destroyed guests; a target that is missing is :data:`SOUND`."""
+    return tx.found(("stories", team_id), lambda: _of_histories(tx, team_id, failure_history.of_team(tx, team_id)))
+
+
+def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
+    """Return those of existing guests by their ids, and of hosts by those of their agents, as :func:`of_team` does."""
+    found = {}
+    for team_id in teams:
+        if not (stories := of_team(tx, team_id)):
+            continue
+        keys = {place: target_key.parse(place[1]) for place in stories}
+        guests = {(guest.scope, str(guest.vmid)): guest for guest in record_store.names(tx, team_id)}
+        agents = agent_store.get_many(tx, [key.agent_id for key in keys.values() if key.is_host])
+        for place, key in keys.items():
+            if guest := guests.get((place[0], key.vmid)):
+                found[guest.id] = replace(stories[place], name=guest.name)
+            elif (agent := agents.get(key.agent_id)) and agent.status != "revoked":
+                found[agent.id] = replace(stories[place], name=agent.hostname)
+    return found
+
+
+def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
+    """Return the fields that a verdict alone can fill."""
+    breakage = verdict.breakage or Breakage()
+    return Story(
+        order_id=order_id,
+        summary=verdict.summary(),
+        symptom=breakage.symptom,
+        is_restored=verdict.is_restored,
+        log_line=breakage.line,
+        log_source=breakage.subject,
+        cause=breakage.suspect,
+        lost_data=verdict.lost_data(),
+        notes=[reason.describe() for reason in verdict.reasons[1:] if reason.code in WAY_BACK],
+    )
+
+
+def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory]) -> dict[Place, TargetStory]:
+    ways = way_back.of_patches(tx, {place: own.damage.order_id for place, own in histories.items() if own.damage})
+    found = {}
+    for place, own in histories.items():
+        if not own.is_open:
+            found[place] = SOUND
+            continue
+        named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
+        story: Story | None
+        if own.damage is not None:
+            story = _of_damage(own, own.damage, ways[place], place[1], named)
+        elif own.loss is not None:
+            story = _of_loss(own, own.loss, named)
+        else:
+            story = _of_working(own, named)
+        found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story)
+    return found
+
+
+def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, named: str) -> Story:
+    verdict = damage.known_verdict
+    if not (way.snapshot or way.has_backup):
+        verdict = replace(verdict, reasons=[reason for reason in verdict.reasons if reason.code not in WAY_BACK])
+    story = _of_stored(damage, verdict)
+    patch = f"nanny-ops patch {named}"
+    if way.is_taken and not verdict.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
+        step = f"It was rolled back since. Run '{patch}', which checks that it works again."
+    else:
+        remedy = verdict.repair_only().remedy(target, damage.order_id, way.snapshot, guest=named)
+        step = f"{remedy} Then run '{patch}'. {_accept(named)}"
+    return replace(
+        story,
+        cause=story.cause or _cause(own),
+        held=_held(own),
+        next_step=step,
+        way_back=f"nanny-ops snapshot rollback {way.snapshot}" if way.snapshot and verdict.may_go_back else "",
+    )
+
+
+def _of_loss(own: FailureHistory, loss: Damage, named: str) -> Story:
+    return replace(
+        _of_stored(loss, loss.known_verdict),
+        summary=CODES["loss_stays"].sentence,
+        cause="",
+        held=_held(own),
+        notes=[],
+        outlook="" if own.is_hopeless else "A rollback did not help, so it goes on getting its updates.",
+        next_step=f"{CODES['loss_stays'].remedy} {_accept(named)}",
+    )
+
+
+def _of_stored(damage: Damage, verdict: TargetVerdict) -> Story:
+    if damage.verdict is None:
+        return Story(order_id=damage.order_id, symptom=damage.text)
+    return of_verdict(damage.order_id, verdict)
+
+
+def _accept(named: str) -> str:
+    return f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+
+
+def _of_working(own: FailureHistory, named: str) -> Story | None:
+    """Return the story of a target that works, for as long as its failure keeps an update from it."""
+    harm, held = own.harm, _held(own)
+    is_last = harm is not None and harm.order_id == own.order_id
+    if not (held or is_last or own.is_hopeless or own.is_half_installed):
+        return None
+    story = Story(cause=_cause(own), held=held)
+    if harm is not None:
+        told = of_verdict(harm.order_id, harm.verdict)
+        story = replace(
+            told,
+            summary=RESTORED if told.is_restored else told.summary,
+            # The node's suspect has its reason, but tries may have found another.
+            cause=told.cause if told.cause and is_last and not own.guilty else story.cause,
+            held=held,
+            lost_data=search_summary.lost_data(harm),
+        )
+    patch = f"nanny-ops patch {named}"
+    if own.is_hopeless:
+        last = counted(own.in_a_row, "patch was", "patches were")
+        step = f"It gets no updates until you find the cause and run '{patch}'; that has to install something."
+        return replace(story, summary=f"Its last {last} rolled back, whatever was held back.", next_step=step)
+    if own.is_half_installed:
+        return replace(story, next_step=f"Remove the cause; '{patch} --repair' then finishes the installation.")
+    if own.search.pool and own.search.has_given_up:
+        return replace(story, next_step=f"Find the cause, hold that package, and run '{patch}'.")
+    if not held:
+        return replace(story, outlook="Its next patch tries again.")
+    return replace(story, outlook="It gets all other updates, and a newer version as soon as there is one.")
+
+
+def _held(own: FailureHistory) -> list[HeldVersion]:
+    versions = [version for version in dict.fromkeys(own.held) if version not in own.allowed]
+    return [HeldVersion(name=version[0], version=version[1], proof=own.proof_of(version)) for version in versions]
+
+
+def _cause(own: FailureHistory) -> str:
+    causes = list(held_versions.causes({one: own.proof_of(one) for one in (*own.search.blamed, *own.search.pool)}))
+    if own.undone:
+        causes.append(f"An admin has rolled back {held_versions.describe(own.undone)}.")
+    return " ".join(causes)

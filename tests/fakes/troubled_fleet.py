@@ -1,0 +1,65 @@
+"""A fleet whose patches can leave a guest in each condition. The agents' results are synthetic."""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Self
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
+from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.patch_report import PatchReport, SavedEvidence, Watch
+from tests.fakes.packaged_fleet import SERVICE, Guest, PackagedFleet
+from tests.fakes.simulated_fleet import Job
+
+LOG_LINE = "no such table: orders"
+
+
+class TroubledFleet(PackagedFleet):
+    """Each guest has the packages ``NAME-app`` and ``libssl``."""
+
+    def __init__(self, database: Database, now: datetime, *names: str) -> None:
+        super().__init__(database, now, {name: [f"{name}-app", "libssl"] for name in names})
+        self._state = "works"
+
+    @classmethod
+    def behind(cls, client: TestClient, now: datetime, *names: str) -> Self:
+        """Return one that replaces the guests and the clock of a control plane."""
+        control = client.app.state.control
+        control.database.write_now(lambda tx: tx.connection.execute(guests.delete()))  # their ids are needed
+        made = cls(control.database, now, *names)
+        control.clock = lambda: made.now
+        return made
+
+    def leave(self, name: str, state: str) -> None:
+        """Let bad versions leave a guest in a condition: it ``works`` after a rollback, and else keeps its snapshot."""
+        self._state, self.guests[name].discards = state, 90
+        for _ in range(MAX_FAILURES + 1 if state == "given_up" else 1):
+            self.publish(f"{name}-app", breaks=() if state == "unknown" else (name,))
+            self.order(name)
+        self._state = "works"
+
+    def order(self, name: str) -> None:
+        """Check a guest and patch it, within minutes, since the token of a test's client lasts an hour."""
+        machine = self.machines[name]
+        for mode in ("dry-run", "apply"):
+            self.call(
+                order_service.place, "patch", PatchRequest(agent_id=machine.node, vmid=machine.vmid, mode=mode), ""
+            )
+            self.run(machine.seconds + 15)
+
+    def _install(
+        self, job: Job, guest: Guest, new: dict[str, int], outcome: str, found: PatchReport
+    ) -> tuple[str, PatchReport]:
+        guest.has_snapshots = self._state != "needs_repair"  # so it is not rolled back
+        outcome, found = super()._install(job, guest, new, outcome, found)
+        found = replace(found, protection=replace(found.protection, kind="snapshot"))
+        if self._state == "unknown":
+            watch = Watch(result="unknown", reason="The guest did not answer.")
+            return outcome, replace(found, watch=watch, probes=[])
+        if found.suspects:
+            found = replace(found, evidence=[SavedEvidence(subject=SERVICE, kind="log", text=LOG_LINE, line=LOG_LINE)])
+        return outcome, found
