@@ -85,8 +85,9 @@ def test_records_and_the_choices_of_their_fields_have_unique_titles(document: di
 def test_a_field_that_careful_fills_in_is_optional_and_declares_no_default(document: dict[str, Any]) -> None:
     """A generated client would send the default, and so switch a protection off."""
     schemas, filled = document["components"]["schemas"], careful.schedule({})
-    requests = [name for name, schema in schemas.items() if "careful" in schema.get("properties", ())]
-    assert "ScheduleDefinition" in requests
+    bodies = str([one.get("requestBody") for held in document["paths"].values() for one in held.values()])
+    requests = {name for name in re.findall(r"/schemas/(\w+)", bodies) if "careful" in schemas[name]["properties"]}
+    assert {"ScheduleDefinition", "RolloutOrder"} <= requests
     for request in (*requests, "PatchTermsInput"):
         fields = schemas[request]["properties"]
         names = fields.keys() & {*filled, *filled["policy"]}
