@@ -509,6 +509,8 @@ class TargetVerdict:
         lacks_snapshot = target.startswith("host") or self.reason("no_protection") is not None or snapshot == ""
         remedies, names_rollback = [], False
         for reason in self.reasons:
+            if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
+                continue
             remedy = reason.entry.remedy
             advises = reason.entry.advises
             if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:

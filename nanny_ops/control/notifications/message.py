@@ -17,6 +17,7 @@ from nanny_ops.control.reports import wording
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text
 from nanny_ops.protocol.text.clock import stamp
+from nanny_ops.protocol.text.shortening import shortened
 
 #: Items that the short form names, and the characters of each; Pushover takes 1,024 in all.
 SHORT_ITEMS, SHORT_LINE = 4, 160
@@ -43,9 +44,10 @@ class Message(Notification):
 def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message:
     """Return the message about a fleet event and its record; ``address`` is the control plane's."""
     text = event_text.describe(tx, event.team_id, record)
-    limit = wording.LONG_LINE if text.headlines else wording.LINE
+    severity = rule.severity(record)
+    limit = wording.LONG_LINE if text.headlines or severity == "failure" else wording.LINE
     lines = [wording.line(line, limit) for line in text.lines if line]
-    made = _message(event.kind, record["at"], rule.severity(record), text.title, lines)
+    made = _message(event.kind, record["at"], severity, text.title, lines)
     gist = "\n".join(made.body.splitlines()[: text.headlines])
     return replace(made, url=address + text.path, gist=gist, data={"seq": event.seq, **record})
 
@@ -112,7 +114,7 @@ def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
         first = troubles[0]
         advice = [first.advice] if first.headlines and 0 < len(first.advice) <= SHORT_LINE else []  # a cut one misleads
         lines[1:1] = [*first.lines[1 : first.headlines], *advice]
-    lines = [line.strip() if len(line) <= SHORT_LINE else f"{line[: SHORT_LINE - 1]}…" for line in lines]
+    lines = [shortened(line.strip(), SHORT_LINE) for line in lines]
     lines += [f"and {len(troubles) - SHORT_ITEMS:,} more"] if troubles[SHORT_ITEMS:] else []
     last = [item for section in sections[-1:] for item in section.items[-1:] if item.tone == "plain"]
     return lines + [item.name for item in last if not (item.place or item.lines or item.status)]

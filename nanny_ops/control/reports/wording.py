@@ -12,6 +12,7 @@ from nanny_ops.control.windows.local_time import find_zone
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.redaction import masked
+from nanny_ops.protocol.text.shortening import shortened
 
 #: Characters of a line.
 LINE = 500
@@ -27,7 +28,7 @@ _UTC_TIME = re.compile(r"\b(\d{4}-\d\d-\d\d[T ]\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:
 def line(text: str, limit: int = LINE) -> str:
     """Return a text as one line of bounded length, without control characters and known secrets."""
     clean = masked(_REORDERING.sub("\ufffd", plain(" ".join(text.split()))).encode()).decode(errors="replace")
-    return clean if len(clean) <= limit else f"{clean[: limit - 1]}…"
+    return shortened(clean, limit)
 
 
 def zone_of(tx: Tx, team_id: str, window_id: str = "") -> tzinfo | None:

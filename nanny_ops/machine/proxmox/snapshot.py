@@ -185,17 +185,17 @@ def check_newest(api: Api, guest: Guest, name: str) -> None:
         for dataset, names in unlisted.items():
             commands += _destroy_commands(dataset, names)
     if said:
-        raise SnapshotInTheWay(" ".join([*said, _remedy(guest, name, commands)]), newer=[*newer, *foreign])
+        raise SnapshotInTheWay(" ".join([*said, _remedy(name, commands)]), newer=[*newer, *foreign])
 
 
-def _remedy(guest: Guest, name: str, commands: Sequence[str]) -> str:
-    """Return the advice to run the commands, as many as fit, and then to roll back."""
+def _remedy(name: str, commands: Sequence[str]) -> str:
+    """Return the advice to run the commands, as many as fit, and then our rollback, which starts the guest again."""
     shown = list(commands)
     while len(shown) > 1 and len(", ".join(shown)) > MAX_COMMANDS:
         shown.pop()
     if len(shown) < len(commands):
         return f"Remove these ({', '.join(shown)}); 'nanny-ops snapshot rollback {name}' then names the next."
-    return f"Remove each ({', '.join(shown)}), then '{rollback_command(guest.program, guest.vmid, name)}'."
+    return f"Remove each ({', '.join(shown)}), then 'nanny-ops snapshot rollback {name}'."
 
 
 def _unlisted_newer(api: Api, guest: Guest, name: str, listed: Collection[str]) -> dict[str, list[str]]:

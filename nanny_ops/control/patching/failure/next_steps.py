@@ -122,7 +122,8 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         if terms is None or not terms.continues:
             found += _by_hand(tx, patch, own, others)
         else:
-            found.append(_of_schedule(own, others, "try" if terms.tries_on_guest and others else "run"))
+            has_try = terms.tries_on_guest and (others > 0 or own.search.has_next_try)
+            found.append(_of_schedule(own, others, "try" if has_try else "run"))
     return found
 
 
@@ -212,6 +213,8 @@ def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
         return "Next: the schedule leaves it out until it is repaired."
     if not own.search.held:
         return "Next: the next run tries again." if step == "run" else "Next: its updates are tried once more."
+    if not others and own.search.has_next_try:
+        return f"Next: the next {step} holds back {held_versions.describe(own.search.held)}, and the search goes on."
     if all(is_application(name) for name, _ in own.search.held):
         held = held_versions.describe(own.search.held)
         rest = f", and installs the {counted(others, 'package')}" if others else ""

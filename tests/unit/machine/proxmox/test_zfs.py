@@ -52,7 +52,7 @@ def test_the_refusal_names_what_is_in_the_way_on_each_disk(pool: Zfs) -> None:
     assert caught.value.details["newer"] == ["mine", SANOID, "hourly.1", "hourly.0"]
     assert caught.value.message.endswith(
         f"Remove each ('qm delsnapshot 101 mine', 'zfs destroy {FIRST}@{SANOID},hourly.1,hourly.0', "
-        f"'zfs destroy {SECOND}@{SANOID}'), then 'qm rollback 101 nanny-1'."
+        f"'zfs destroy {SECOND}@{SANOID}'), then 'nanny-ops snapshot rollback nanny-1'."
     )
     assert pool.commands == {"list"}
 
