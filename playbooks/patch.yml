@@ -1,14 +1,23 @@
 ---
-# Patches one host first, then growing batches: by an order if the host has an agent, otherwise over Ansible's own
-# connection. Check mode reports what would change. With patch_careful, a guest that is patched by an order gets a
-# snapshot or backup and a health check, and is rolled back if a service fails.
+# With careful, the guests of the play get one rollout with all that a careful schedule does, and the play fails exactly
+# if one needs attention. Other hosts have no snapshot, and are left out.
 #
-#   ansible-playbook playbooks/patch.yml --inventory nanny.yml --limit nanny_upkeep_pending -e patch_careful=true
+#   ansible-playbook playbooks/patch.yml --inventory nanny.yml -e careful=true
+#
+# Without careful, it patches one host first, then growing batches: by an order if the host has an agent, otherwise over
+# Ansible's own connection. patch_careful gives such an order only a snapshot or backup, the health check, and a
+# rollback if a service fails. Check mode makes a dry run on each host.
 - name: Patch
   hosts: "{{ patch_hosts | default('all') }}"
-  serial: "{{ patch_batches | default([1, '10%', '25%']) }}"
+  serial: "{{ '100%' if careful | default(false) | bool else patch_batches | default([1, '10%', '25%']) }}"
   max_fail_percentage: "{{ patch_max_fail_percentage | default(0) }}"
   gather_facts: false
+  vars:
+    patch_by_rollout: "{{ careful | default(false) | bool }}"
+    patch_is_guest: "{{ nanny.guest_id | default('', true) != '' }}"
+    patch_out: "{{ patch_exclude | default([]) }}"
+    patch_held: "{{ patch_holds | default([]) | map(attribute='name') | list }}"
+    patch_left: "{{ (patch_out.split(',') if patch_out is string else patch_out) + patch_held }}"
   tasks:
     - name: Patch through the agent
       nanny.ops.order:
@@ -17,7 +26,7 @@
         validate_certs: "{{ nanny_control_plane.validate_certs | default(omit) }}"
         agent_id: "{{ nanny.agent_id }}"
         vmid: "{{ nanny.vmid | default(omit, true) }}"
-        mode: "{{ patch_mode | default('apply') }}"
+        mode: "{{ 'dry-run' if patch_by_rollout else patch_mode | default('apply') }}"
         security_only: "{{ patch_security_only | default(omit) }}"
         only: "{{ patch_only | default(omit) }}"
         exclude: "{{ patch_left | default(omit, true) }}"
@@ -38,13 +47,12 @@
         ansible_connection: local
         ansible_python_interpreter: "{{ ansible_playbook_python }}"
         patch_protects: "{{ patch_careful | default(false) | bool and nanny.vmid | default(0, true) | int > 0 }}"
-        patch_out: "{{ patch_exclude | default([]) }}"
-        patch_held: "{{ patch_holds | default([]) | map(attribute='name') | list }}"
-        patch_left: "{{ (patch_out.split(',') if patch_out is string else patch_out) + patch_held }}"
       register: patch_order
       # A guest that an admin has excluded must not end the play for the other hosts.
       failed_when: patch_order is failed and patch_order.details.kept_by | default("") != "admin"
-      when: nanny.agent_id | default("") != ""
+      when:
+        - nanny.agent_id | default("") != ""
+        - not patch_by_rollout or (ansible_check_mode and patch_is_guest)
 
     - name: Say why an excluded guest is not patched
       ansible.builtin.debug:
@@ -54,4 +62,8 @@
     - name: Patch without an agent
       ansible.builtin.include_role:
         name: nanny.ops.patch
-      when: nanny.agent_id | default("") == ""
+      when: nanny.agent_id | default("") == "" and not patch_by_rollout
+
+    - name: Patch carefully
+      ansible.builtin.include_tasks: tasks/patch_carefully.yml
+      when: patch_by_rollout

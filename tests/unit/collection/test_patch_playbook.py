@@ -23,7 +23,7 @@ def test_playbook_passes_holds_and_exclusions_to_the_agent_order(given: dict[str
     (play,) = yaml.safe_load((ROOT / "playbooks/patch.yml").read_text())
     order, known = play["tasks"][0], dict(given)
     for name in ("patch_out", "patch_held", "patch_left"):
-        known[name] = evaluated(order["vars"][name], **known)
+        known[name] = evaluated(play["vars"][name], **known)
     assert known["patch_left"] == left
     assert "patch_left" in order["nanny.ops.order"]["exclude"]
 

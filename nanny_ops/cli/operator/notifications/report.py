@@ -10,7 +10,7 @@ from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.report import as_text, last_night, newest
+from nanny_ops.protocol.report import WorkReport, as_text, last_night, newest
 
 app = Noun()
 COLUMNS: dict[str, Column] = {"started": ("started_at", age), "name": "name", "id": "id"}
@@ -33,11 +33,16 @@ def report(
             rows = [asdict(item) for item in client.reports(SEARCHED if which else limit) if which in {"", item.name}]
             show(rows[:limit], COLUMNS, as_json=as_json)
             return
-        found, address = client.report(_find(client, which, last_run=last_run)), client.url.rstrip("/")
+        found = client.report(_find(client, which, last_run=last_run))
     if as_json:
         show_one(asdict(found), as_json=True)
-        return
-    text = as_text(found.sections if full else found.in_brief(), address)
+    else:
+        show_report(found, client.url, full=full)
+
+
+def show_report(found: WorkReport, url: str, *, full: bool = False) -> None:
+    """Print a report, with links to the control plane at ``url``."""
+    text = as_text(found.sections if full else found.in_brief(), url.rstrip("/"))
     typer.echo("\n\n".join(filter(None, [f"{found.title}\n{found.lead}", text])))
 
 

@@ -1,17 +1,17 @@
-"""``nanny-ops patch GUEST``: patch the named targets with the careful defaults, after showing what will happen.
+"""``nanny-ops patch GUEST``: patch with a snapshot and a health check, after showing what will happen.
 
-It starts a rollout of them, since only a rollout reboots where that is required.
+It starts a rollout, since only a rollout reboots where that is required. ``patch_careful.py`` has ``--careful``.
 """
 
 import shlex
 import uuid
 from contextlib import suppress
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import exclusion_prompt, patch_choice, patch_result, patch_wait
+from nanny_ops.cli.operator.patching import exclusion_prompt, patch_careful, patch_choice, patch_result, patch_wait
 from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, INCLUDE_HELD_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
 from nanny_ops.cli.operator.support import guest_as_package
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
@@ -25,7 +25,7 @@ from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFail
 from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.rollout import FINAL_STATES, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.rollout import MAX_TARGETS, SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
 
 DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the probes."}
 #: The options that the short help only names.
@@ -44,30 +44,53 @@ StartStopped = Annotated[
 Rehearse = Annotated[
     bool, typer.Option("--rehearse", help="Try it on a clone of each container first.", rich_help_panel=MORE)
 ]
+IncludeHeld = Annotated[list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)]
+OutsideData = Annotated[list[str] | None, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)]
+Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
+Careful = Annotated[bool, typer.Option("--careful", help="Add a schedule's canary, search, recheck and report.")]
+Tags = Annotated[
+    list[str] | None, typer.Option("--tag", help="Guests with this tag; implies --careful.", rich_help_panel=MORE)
+]
+Quiet = Annotated[
+    bool, typer.Option("--quiet", help="With --careful: silent unless a guest needs attention.", rich_help_panel=MORE)
+]
+Rollback = Annotated[str, choice(("auto", "never"), "Whether a broken guest is rolled back", rich_help_panel=MORE)]
+
+
+@dataclass(frozen=True)
+class _Manner:
+    """The options that say how the command asks, waits and prints."""
+
+    yes: bool
+    quiet: bool
+    no_wait: bool
+    as_json: bool
+    fail_on: str
 
 
 def now(
     ctx: typer.Context,
-    names: Annotated[list[str], typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")],
+    names: Names = None,
+    everything: Annotated[bool, typer.Option("--all", help="All running guests; implies --careful.")] = False,
+    tags: Tags = None,
+    is_careful: Careful = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check for updates, and list them.")] = False,
     security_only: Annotated[bool, typer.Option("--security-only", help="Install only security updates.")] = False,
     exclude: Annotated[list[str] | None, typer.Option(help="Packages to skip; repeatable.")] = None,
-    include_held: Annotated[
-        list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)
-    ] = None,
+    include_held: IncludeHeld = None,
     ignore_exclusion: IgnoreExclusion = False,
     accept_loss: AcceptLoss = False,
     images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
     updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
-    accept_outside_data: Annotated[
-        list[str] | None, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)
-    ] = None,
+    accept_outside_data: OutsideData = None,
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
+    rollback: Rollback = "auto",
     start_stopped: StartStopped = False,
     rehearse: Rehearse = False,
     fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=MORE)] = "",
     host: AsHost = False,
     yes: Yes = False,
+    quiet: Quiet = False,
     no_wait: NoWait = False,
     as_json: AsJson = False,
 ) -> None:
@@ -75,35 +98,106 @@ def now(
 
     It makes a snapshot or backup, rolls back if a service fails, and reboots if that is required. It asks first.
     """
-    if as_json and not (yes or dry_run):
-        raise SettingsError("With --json nothing is asked; give --yes, or --dry-run.")
+    names, tags = patch_choice.split_values(names) or names or [], patch_choice.split_values(tags)
+    if sum(map(bool, (names, tags, everything))) != 1 or (host and not names):
+        raise SettingsError("Name the guests, as in 'nanny-ops patch 101', or give either --all or --tag TAG.")
+    is_careful, manner = is_careful or not names, _Manner(yes, quiet, no_wait, as_json, fail_on)
+    _check_options(manner, is_careful=is_careful, dry_run=dry_run, accept_loss=accept_loss)
     policy: dict[str, Any] = {"security_only": security_only, "exclude": patch_choice.split_values(exclude)}
     policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
     policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
-    policy |= {"include_held": patch_choice.split_values(include_held)}
+    policy |= {"include_held": patch_choice.split_values(include_held), "rollback": rollback}
     with connect() as client:
-        named = [find_target(client, name, host=host, ctx=ctx) for name in patch_choice.split_values(names) or names]
+        named = [find_target(client, name, host=host, ctx=ctx) for name in names]
         found = list({target.label: target for target in named}.values())
-        guest_as_package.check(client, policy["exclude"])
-        if not dry_run:
-            policy |= exclusion_prompt.for_patch(
-                [one.guest for one in found], ignores=ignore_exclusion, may_ask=not yes
-            )
-        request = _request(found, policy | DRY_RUN if dry_run else policy, reboots=not no_reboot)
-        request["accept_loss"] = accept_loss
-        plan = _plan(client, request, len(found))
-        if not dry_run:
-            _confirm(plan, found, yes=yes)
-        rollout = client.start_rollout(request, key=str(uuid.uuid4()))
-        if fail_on or not no_wait:
-            ended = _follow(client, rollout.id, len(found), DOING | {"patch": CHECKING} if dry_run else DOING)
-            code = _report(client, found, ended, fail_on, as_json=as_json)
-            if not (dry_run or as_json):
-                print_lines(_repairs(plan, ended, accepts_loss=accept_loss))
-            if dry_run and not as_json:
-                _say_what_is_left(client, found, policy)
-            raise typer.Exit(code)
-    _show_started(rollout, as_json=as_json)
+        guest_as_package.check(client, policy["exclude"], is_quiet=quiet)
+        if dry_run:
+            code = _look(client, found, tags, policy, manner)
+        elif is_careful:
+            request = _selection(found, tags) | {"policy": policy | {"ignore_exclusion": ignore_exclusion}}
+            code = _patch_carefully(client, request | {"reboot": "never"} if no_reboot else request, manner)
+        else:
+            guests = [one.guest for one in found]
+            policy |= exclusion_prompt.for_patch(guests, ignores=ignore_exclusion, may_ask=not yes)
+            request = _request(found, policy, reboots=not no_reboot) | {"accept_loss": accept_loss}
+            code = _patch(client, found, request, manner)
+    raise typer.Exit(code)
+
+
+def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_loss: bool) -> None:
+    """Raise SettingsError for options that do not go together."""
+    if (manner.as_json or manner.quiet) and not (manner.yes or dry_run):
+        option = "--json" if manner.as_json else "--quiet"
+        raise SettingsError(f"With {option} nothing is asked; give --yes, or --dry-run.")
+    if manner.quiet and not is_careful:
+        raise SettingsError("--quiet is for a patch that nobody watches; add --careful.")
+    if is_careful and accept_loss:
+        raise SettingsError("Accept a loss by itself, with 'nanny-ops patch GUEST --accept-loss'.")
+    if is_careful and manner.fail_on:
+        raise SettingsError("A careful patch fails exactly if a guest needs attention; leave --fail-on out.")
+
+
+def _selection(targets: list[Target], tags: list[str]) -> dict[str, Any]:
+    """Return the name and the selection of a rollout of these guests, of those with the tags, or else of all."""
+    if tags:
+        return {"name": f"tag {', '.join(tags)}"[:128], "select": {"tags": tags}}
+    if not targets:
+        return {"name": "all guests", "select": {}, "all": True}
+    guests = [target.guest for target in targets if target.guest]
+    if len(guests) < len(targets):
+        raise SettingsError("--careful is for guests, since a host has no snapshot. Use 'nanny-ops node patch NODE'.")
+    return {
+        "name": ", ".join(target.name for target in targets)[:128],
+        "select": {"guest_ids": _distinct(guests, "id")},
+    }
+
+
+def _look(client: Client, targets: list[Target], tags: list[str], policy: dict[str, Any], manner: _Manner) -> int:
+    """Make a dry run, and return the exit code."""
+    if targets:
+        request = _request(targets, policy | DRY_RUN, reboots=False)
+        _plan(client, request, len(targets))
+    else:
+        request = _selection([], tags) | {"policy": policy | DRY_RUN, "by_hand": True}
+        request["rings"] = [careful.ring_by_hand(MAX_TARGETS)]
+    ended = _run(client, request, manner, DOING | {"patch": CHECKING})
+    if ended is None:
+        return exit_codes.DONE
+    code = _report(client, targets, ended, manner.fail_on, as_json=manner.as_json)
+    if targets and not manner.as_json:
+        _say_what_is_left(client, targets, policy)
+    return code
+
+
+def _patch(client: Client, targets: list[Target], request: dict[str, Any], manner: _Manner) -> int:
+    """Patch while somebody watches, and return the exit code."""
+    plan = _plan(client, request, len(targets))
+    _confirm(plan, targets, yes=manner.yes)
+    ended = _run(client, request, manner, DOING)
+    if ended is None:
+        return exit_codes.DONE
+    code = _report(client, targets, ended, manner.fail_on, as_json=manner.as_json)
+    if not manner.as_json:
+        print_lines(_repairs(plan, ended, accepts_loss=request["accept_loss"]))
+    return code
+
+
+def _patch_carefully(client: Client, request: dict[str, Any], manner: _Manner) -> int:
+    rollout = patch_careful.start(client, request, yes=manner.yes, quiet=manner.quiet)
+    if not manner.no_wait:
+        return patch_careful.finish(client, rollout, quiet=manner.quiet, as_json=manner.as_json)
+    if manner.as_json or not manner.quiet:
+        _show_started(rollout, as_json=manner.as_json)
+    return exit_codes.DONE
+
+
+def _run(client: Client, request: dict[str, Any], manner: _Manner, doing: dict[str, str]) -> list[RolloutTarget] | None:
+    """Start a rollout, and return its targets at its end; None if the command does not wait."""
+    rollout = client.start_rollout(request, key=str(uuid.uuid4()))
+    if manner.fail_on or not manner.no_wait:
+        return _follow(client, rollout.id, sum(rollout.counts.values()), doing)
+    _show_started(rollout, as_json=manner.as_json)
+    return None
 
 
 def _show_started(rollout: Rollout, *, as_json: bool) -> None:
@@ -141,7 +235,7 @@ def _plan(client: Client, request: dict[str, Any], count: int) -> RolloutPlan:
         raise Conflict(" ".join(reasons) or error.problem) from error
     planned = sum(len(ring.targets) for ring in plan.rings)
     if planned > count or (count > 1 and planned + len(plan.skipped) > count):
-        raise Conflict("Other nodes have guests with these numbers; use 'nanny-ops patch run --careful' with --agent.")
+        raise Conflict("Other nodes have guests with these numbers; add --careful, which tells them apart.")
     if planned < count:
         raise Conflict(" ".join([*(_why_not(asdict(item)) for item in plan.skipped), "Nothing was changed."]))
     return plan
@@ -193,8 +287,7 @@ def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, A
 def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:
     """Print each step until the rollout ends or stops, and return its targets."""
     shown: dict[tuple[str, str | None], str] = {}
-    later = f"'nanny-ops report {shortened(rollout_id)}' shows how it goes on"
-    try:
+    with patch_wait.report_if_interrupted(f"nanny-ops report {shortened(rollout_id)}"):
         for _ in client.watch("orders", rollout_id):
             state = client.rollout(rollout_id).state
             for target in client.rollout_targets(rollout_id, count):
@@ -204,15 +297,9 @@ def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) 
                 if line and line != shown.get((target.target, target.node)):
                     typer.echo(printable(f"{target.name}: {line}" if count > 1 else line), err=True)
                     shown[target.target, target.node] = line
-            if state in {*FINAL_STATES, "halted", "paused"}:
+            if state in SETTLED_STATES:
                 break
         return client.rollout_targets(rollout_id, count)
-    except KeyboardInterrupt:
-        typer.echo(f"It keeps running; {later}.", err=True)
-        raise typer.Exit(exit_codes.INTERRUPTED) from None
-    except NannyError as error:
-        typer.echo(f"{printable(error.message)} The result is unknown; {later}.", err=True)
-        raise typer.Exit(patch_wait.UNKNOWN) from None
 
 
 def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], fail_on: str, *, as_json: bool) -> int:
@@ -222,7 +309,7 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
     if not as_json:
         for one, order in results:
             patch_result.show_ending(_ending(_label(targets, one), one, order))
-    elif len(rows) == 1:
+    elif len(targets) == 1:
         show_one(rows[0], as_json=True)
     else:
         show(rows, {}, as_json=True)

@@ -54,7 +54,7 @@ class Waiter:
 
     def for_order(self, order_id: str, name: str) -> None:
         """Wait for one order; ``name`` is its target as the user called it."""
-        with _report_if_interrupted(order_id):
+        with report_if_interrupted(f"nanny-ops patch watch {order_id}"):
             self.client.wait(order_id)
             ended = self.client.patch(order_id)
         if not self.quiet:
@@ -65,7 +65,7 @@ class Waiter:
     def for_batch(self, batch: PatchBatch) -> None:
         """Wait for all orders of a batch."""
         codes = []
-        with _report_if_interrupted(batch.id):
+        with report_if_interrupted(f"nanny-ops patch watch {batch.id}"):
             if batch.placed:
                 for _ in self.client.watch("patch-batches", batch.id):
                     continue
@@ -118,13 +118,13 @@ def code_by_verdict(verdict: TargetVerdict | None, fail_on: str) -> int:
 
 
 @contextmanager
-def _report_if_interrupted(key: str) -> Iterator[None]:
-    """Report that an order keeps running if the wait for it ends early."""
+def report_if_interrupted(command: str) -> Iterator[None]:
+    """Report that an order keeps running if the wait for it ends early; ``command`` shows how it goes on."""
     try:
         yield
     except KeyboardInterrupt:
-        typer.echo(f"It keeps running; see 'nanny-ops patch watch {key}'.", err=True)
+        typer.echo(f"It keeps running; see '{command}'.", err=True)
         raise typer.Exit(INTERRUPTED) from None
     except NannyError as error:
-        typer.echo(f"{printable(error.message)} The result is unknown; see 'nanny-ops patch watch {key}'.", err=True)
+        typer.echo(f"{printable(error.message)} The result is unknown; see '{command}'.", err=True)
         raise typer.Exit(UNKNOWN) from None

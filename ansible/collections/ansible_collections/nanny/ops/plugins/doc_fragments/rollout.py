@@ -38,6 +38,11 @@ options:
         description: IDs of guests.
         type: list
         elements: int
+      guest_ids:
+        description: Guests by C(nanny.guest_id) of the inventory, which tells apart equal VMIDs of several clusters.
+        type: list
+        elements: str
+        version_added: 0.7.0
       ranges:
         description: Ranges of guest IDs, such as V(100-199).
         type: list
@@ -78,7 +83,7 @@ options:
     description: Select all guests; needed if O(select) is empty.
     type: bool
   reboot:
-    description: When to reboot a patched target; V(never) unless given.
+    description: When to reboot a patched target; unless given V(never), or V(if-required) with the careful defaults.
     type: str
     choices: [never, if-required, always]
   reboot_timeout_seconds:

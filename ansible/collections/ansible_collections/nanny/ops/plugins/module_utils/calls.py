@@ -89,7 +89,7 @@ SCHEDULE = ("name", "description", "window", "maintenance", "offline", *ROLLOUT_
 #: The own window of a schedule, and all that is sent for a schedule.
 SCHEDULE_TIME = ("time", "time_zone", "duration_seconds")
 NEW_SCHEDULE = (*SCHEDULE, *SCHEDULE_TIME, "careful", "team_id")
-ROLLOUT = ("name", "window", "until", "plan_hash", "team_id", *ROLLOUT_TERMS)
+ROLLOUT = ("name", "window", "until", "plan_hash", "careful", "team_id", *ROLLOUT_TERMS)
 #: Fields of a reboot, besides the agent and the guest.
 REBOOT = ("reason", "timeout_seconds", "expires_at", "force")
 #: Fields of a release upgrade, besides the agent and the guest.
@@ -258,6 +258,7 @@ CALLS = {
             "verdict_counts",
         ),
     ),
+    "report": _get("/api/reports/{report_id}", reads=("title", "lead", "summary", "targets", "needs_attention")),
     "rollout plan": _get("/api/rollouts/{rollout_id}/plan"),
     "rollout targets": _list("/api/rollouts/{rollout_id}/targets"),
     "plan rollout": _post("/api/rollouts/plan", *ROLLOUT, reads=("hash",)),

@@ -11,7 +11,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
 WORDS = {"type": "list", "elements": "str"}
 NUMBER = {"type": "int"}
 SELECTION = {
-    **dict.fromkeys(("agents", "ranges", "names", "tags", "pools", "nodes", "clusters", "os"), WORDS),
+    **dict.fromkeys(("agents", "ranges", "names", "tags", "pools", "nodes", "clusters", "os", "guest_ids"), WORDS),
     "kinds": {**WORDS, "choices": ["host", "lxc", "qemu"]},
     "vmids": {"type": "list", "elements": "int"},
     "updates": {"type": "str", "choices": ["security", "any", "unknown"]},

@@ -11,8 +11,8 @@ module: rollout
 short_description: Plan, start and control rollouts
 version_added: 0.2.0
 description:
-  - A rollout patches many targets ring by ring, and halts when a ring fails.
-  - A name is started once. To patch again, use a new name, such as one with the month in it.
+  - A rollout patches many targets ring by ring, and stops when a ring fails.
+  - A name is started once. To patch in each run of a play, give O(careful) and no name.
 author:
   - The authors of nanny-ops (@nanny-ops)
 extends_documentation_fragment:
@@ -22,6 +22,14 @@ extends_documentation_fragment:
   - nanny.ops.patch.PROBES
   - nanny.ops.rollout
 options:
+  careful:
+    description:
+      - Give the options that are left out the defaults of a careful schedule, which are a snapshot, a canary, the
+        health check with its rollback, a required reboot, the search for a guilty update, and the recheck.
+      - Without O(window) and O(approvers), the task waits whatever O(wait) says.
+      - A task that waits fails exactly if the report of the rollout needs attention.
+    type: bool
+    version_added: 0.7.0
   name:
     description: The name of the rollout; of several with this name the newest counts.
     type: str
@@ -59,20 +67,20 @@ options:
 
 EXAMPLES = r"""
 ---
-- name: Patch the web servers once this month
+- name: Patch all guests, and fail if one needs attention
+  nanny.ops.rollout:
+    all: true
+    careful: true
+
+- name: Patch the web servers once this month, a tenth of them first
   nanny.ops.rollout:
     name: "web-{{ now(fmt='%Y-%m') }}"
     select:
       tags: [web]
-    protect: prefer-snapshot
-    backup_storage: "@auto"
-    probes:
-      - kind: services
-    restart_services: true
+    careful: true
     rings:
       - percent: 10
         bake_seconds: 600
-    wait: true
 
 - name: Stop a rollout
   nanny.ops.rollout:
@@ -87,6 +95,12 @@ rollout:
   type: dict
   returned: success
   sample: {"name": "web-2027-01", "state": "completed", "outcome": "ok"}
+report:
+  description: The C(title), C(lead), C(summary) and C(needs_attention) of its report.
+  type: dict
+  returned: after waiting for a careful rollout
+  version_added: 0.7.0
+  sample: {"title": "web-2027-01: 2 patched", "needs_attention": false}
 plan:
   description: The plan with its C(hash) and the targets of its C(rings).
   type: dict
@@ -106,6 +120,7 @@ from ansible_collections.nanny.ops.plugins.module_utils.terms import warn_if_unp
 
 SPEC = {
     **ROLLOUT_SPEC,
+    "careful": {"type": "bool"},
     "name": {"type": "str"},
     "rollout_id": {"type": "str"},
     "state": {
@@ -135,29 +150,54 @@ def work(module, plane):
     """Bring the rollout into the wanted state."""
     options = module.params
     body = request_of(options, "name", "window", "until", "plan_hash")
+    if options["careful"]:  # a control plane before 0.7.0 would refuse false too
+        body["careful"] = True
+    _check_name(options)
     if options["state"] == "planned":
         return outcome({}, {}, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
     if options["rollout_id"]:
         rollout = plane.ask("rollout", rollout_id=options["rollout_id"])
-    else:
+    elif options["name"] is not None:
         rollout = find(plane, "rollouts", options["name"], options["team"])
+    else:
+        rollout = None
     result = _start(module, plane, rollout, body) if options["state"] == "started" else _act(module, plane, rollout)
-    if options["wait"] and result["rollout"] and not module.check_mode:
+    starts_now = not (options["window"] or options["approvers"])
+    waits = options["wait"] or (options["careful"] and starts_now)
+    if waits and result["rollout"] and not module.check_mode:
         _wait(module, plane, result)
     return result
+
+
+def _check_name(options):
+    if options["name"] is not None or (options["careful"] and options["state"] in ("planned", "started")):
+        return
+    if options["state"] == "planned" or not options["rollout_id"]:
+        raise ControlPlaneError("Give 'name'; only a new rollout with 'careful: true' needs none.")
 
 
 def _start(module, plane, rollout, body):
     if rollout:
         compared = () if module.params["rollout_id"] else sorted(set(body) - {"team_id", "plan_hash", "until"})
-        other = [name for name in compared if not covers(rollout["request"][name], body[name])]
+        stored = _as_requested(rollout["request"], body)
+        other = [name for name in compared if not covers(stored.get(name), body[name])]
         if other:
             raise ControlPlaneError("%s has this name and another %s; use a new name." % (rollout["id"], other[0]))
         return outcome({}, {}, rollout=rollout)
-    warn_if_unprotected(module, body["policy"])
+    if "protect" in body["policy"] or not body.get("careful"):
+        warn_if_unprotected(module, body["policy"])
     if module.check_mode:
         return outcome({}, body, rollout=None, plan=plane.ask("plan rollout", body=body, repeat=True))
     return outcome({}, body, rollout=plane.ask("start rollout", body=body, key=str(uuid.uuid4())))
+
+
+def _as_requested(stored, body):
+    """Return a stored request without the probe that ``careful`` has added after those of the task."""
+    own = len(body["policy"].get("probes", ()))
+    probes = stored["policy"]["probes"]
+    if stored.get("careful") and own and [probe["kind"] for probe in probes[own:]] == ["services"]:
+        return dict(stored, policy=dict(stored["policy"], probes=probes[:own]))
+    return stored
 
 
 def _act(module, plane, rollout):
@@ -195,10 +235,27 @@ def _wait(module, plane, result):
         module.warn("Targets whose state is unknown: %d." % rollout["verdict_counts"]["unknown"])
     if rollout["state"] not in SETTLED:
         module.fail_json(msg="%s is still %s at the end of 'wait_timeout'." % (key, rollout["state"]), **result)
-    if options["state"] not in ("paused", "aborted") and rollout["outcome"] not in ("ok", "nothing_to_do"):
+    if options["state"] in ("paused", "aborted"):
+        return
+    if rollout["request"].get("careful"):
+        _judge_by_report(module, plane.ask("report", report_id=key), result)
+    elif rollout["outcome"] not in ("ok", "nothing_to_do"):
         module.fail_json(
             msg="%s is %s. %s" % (key, rollout["outcome"] or rollout["state"], rollout["reason"]), **result
         )
+
+
+def _judge_by_report(module, report, result):
+    """Add the report to the result, and fail with its first section if that needs attention."""
+    result["report"] = {name: report[name] for name in ("title", "lead", "summary", "needs_attention")}
+    verdicts = [target["verdict"] for target in report["targets"] if target["verdict"]]
+    if module.params["state"] == "started" and all(verdict["changed"] is False for verdict in verdicts):
+        result.update(outcome({}, {}))
+    if report["needs_attention"]:
+        lines = [report["title"]]
+        for item in report["summary"][0]["items"]:
+            lines += [": ".join(filter(None, (item["name"], item["status"]))), *item["lines"], item["advice"]]
+        module.fail_json(msg="\n".join(filter(None, lines)), **result)
 
 
 def main():
@@ -206,9 +263,9 @@ def main():
     run(
         work,
         SPEC,
-        required_one_of=[("name", "rollout_id")],
+        required_one_of=[("name", "rollout_id", "careful")],
         mutually_exclusive=[("name", "rollout_id"), ("window", "until")],
-        required_if=[("state", "approved", ("plan_hash",)), ("state", "planned", ("name",))],
+        required_if=[("state", "approved", ("plan_hash",))],
     )
 
 
