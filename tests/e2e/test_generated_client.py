@@ -1,4 +1,4 @@
-"""A client that openapi-python-client generates from ``/openapi.json``, against real agents and containers."""
+"""A client that openapi-python-client generates from ``/openapi.json``, against a real agent and container."""
 
 import importlib
 import inspect
@@ -14,6 +14,11 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.lab.fleet import LabPlan
+from nanny_ops.lab.guests import lxc
+from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.state.access import Grant
+from nanny_ops.lab.pve.state.storage import Storage
 from tests.e2e.site import Site
 from tests.integration.control.conftest import sign_in
 from tests.support.processes import TIME_LIMIT
@@ -53,6 +58,19 @@ def generate(document: Path, folder: Path) -> str:
     config.write_text("post_hooks: []\n")  # they only format the code
     argv = [GENERATOR, "generate", "--path", document, "--meta", "none", "--config", config, "--output-path", folder]
     return subprocess.run(argv, check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
+    """One node with a real container, of which the agent can take snapshots."""
+    if missing := lxc.missing():
+        pytest.skip(" ".join(missing))
+    with Lab(LabPlan(nodes=1, guests=2, real=1), tmp_path_factory.mktemp("lab"), refusal_delay=0, pace=0.02) as made:
+        made.access.grants.append(Grant("/", "nanny@pve", "PVEVMAdmin"))
+        (vmid,) = made.real_vmids()
+        made.cluster.storages["fast"] = Storage("fast", "btrfs", "/srv/fast")
+        made.cluster.update(vmid, rootfs=f"fast:{vmid}/vm-{vmid}-disk-0.raw,size=4G")
+        yield made
 
 
 @pytest.fixture(scope="module")
@@ -113,7 +131,7 @@ def run_schedule(generated: Generated, site: Site) -> None:
     patch = generated.call("get_patch", target.orders["patch"])
     assert patch.outcome == "ok"
     assert patch.package_list
-    assert patch.report.protection.kind == "snapshot"
+    assert patch.report.protection.kind == "snapshot", patch.report.protection.why_not
     assert generated.call("get_schedule", "generated").last_run.result == "ok"
 
 
