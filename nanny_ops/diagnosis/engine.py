@@ -13,7 +13,7 @@ from nanny_ops.diagnosis.measure import Probe, Value, Values, printable
 from nanny_ops.diagnosis.probes import PROBES, SOURCES, what_changed
 from nanny_ops.diagnosis.rule import Rule
 from nanny_ops.diagnosis.survey import PAUSE, Pending, Survey
-from nanny_ops.diagnosis.topics import topics_in
+from nanny_ops.diagnosis.topics import names_only_an_error, topics_in
 from nanny_ops.diagnosis.verdict import Verdict, evaluate, rank, unconfirmed
 from nanny_ops.protocol.diagnosis import (
     Diagnosis,
@@ -88,6 +88,8 @@ def examine(survey: Survey, rules: Sequence[Rule]) -> Findings:
     verdicts = evaluate(rules, rows)
     doubtful = unconfirmed(verdicts, lambda rule: _is_about(rule, survey))
     relevance = functools.partial(_relevance, survey=survey)
+    if names_only_an_error(survey.question):
+        doubtful += [verdict for verdict in verdicts if verdict.rule.only_slows and relevance(verdict) < 2]
     causes = rank([verdict for verdict in verdicts if verdict not in doubtful], relevance)
     observations = [verdict for verdict in rank(verdicts, relevance) if verdict in doubtful]
     observations.sort(key=lambda verdict: _is_elsewhere(verdict, survey))

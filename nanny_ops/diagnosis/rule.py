@@ -70,6 +70,7 @@ class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     confirmed: Conditions = {}
     harmless: bool = False
     lead: bool = False
+    only_slows: bool = False
     beats: tuple[str, ...] = ()
     signs: tuple[Text, ...] = ()
     never: tuple[Text, ...] = ()

@@ -34,6 +34,8 @@ TOPICS = {
     "writing": r"writ|sav(?:e|ing)|read[- ]?only",
 }
 _OUTAGE = re.compile(r"(?<!\w)(?:die[sd]?\b|dying|dead|kill|crash|restart|stop|shut|down\b|gone|disappear)")
+_ERROR = re.compile(r"(?<![\w.:])(?:40[0-5]\b|50[0-3]\b|bad gateway|server error|refus|denied|(?:blank|white) page)")
+_WAITING = re.compile(r"(?<!\w)(?:hang|hung|stuck|freez|froze|tim(?:e[sd]?|ing)[ -]?out|504\b)")
 _PATTERNS = {topic: re.compile(rf"(?<!\w)(?:{words})") for topic, words in TOPICS.items()}
 
 
@@ -41,6 +43,12 @@ _PATTERNS = {topic: re.compile(rf"(?<!\w)(?:{words})") for topic, words in TOPIC
 def topics_in(text: str) -> frozenset[str]:
     """Return the topics of a text in lower case."""
     return frozenset(topic for topic, pattern in _PATTERNS.items() if pattern.search(text))
+
+
+def names_only_an_error(question: str) -> bool:
+    """Return whether a question names an error, such as a 502, and neither load, slowness nor waiting."""
+    is_about_load = bool(topics_in(question) & {"cpu", "speed"}) or _WAITING.search(question) is not None
+    return _ERROR.search(question) is not None and not is_about_load
 
 
 def is_bygone(question: str, age: float | None, *topics: str) -> bool:

@@ -65,3 +65,11 @@ def test_a_question_without_known_words_hides_no_fault() -> None:
     # Every listening port is in use, so that rule can only answer a question.
     on_request = [rule.name for rule in load_rules() if rule.on_request and not rule.harmless]
     assert on_request == ["port-held", "dependencies-unmet"]  # apt takes seconds of CPU
+
+
+def test_a_busy_process_is_only_a_lead_for_an_error_that_no_probe_has_seen() -> None:
+    unseen = replay("cpu-loop", question="the website gives 502 since this morning").diagnosis
+    assert unseen.causes == []
+    assert ("cpu-loop", "Low") in [(lead.rule, lead.confidence) for lead in unseen.leads]
+    slow = replay("cpu-loop", question="it is slow, and then gives 502").diagnosis
+    assert [cause.rule for cause in slow.causes] == ["cpu-loop"]
