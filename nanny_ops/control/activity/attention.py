@@ -29,6 +29,12 @@ AGENTS, GUESTS, NODES = "/console/agents", "/console/guests", "/console/nodes"
 ORDERS, SCHEDULES = "/console/orders", "/console/schedules"
 ALL_ITEMS = "/console?items=all"
 TONES = ("bad", "warn", "unknown")
+_FINDING_TOPICS = {
+    "backup_failed": "backups",
+    "no_backup": "backups",
+    "storage_filling": "storage",
+    "certificate": "certificates",
+}
 TARGETS = ("host or guest", "hosts and guests")
 
 
@@ -47,6 +53,10 @@ class Item:
     count: int = 1
     #: It follows ``detail`` and quotes nobody, so its commands may become buttons.
     advice: str = ""
+    #: Its kind for programs: the assistant's ``check``, whose values are released.
+    topic: str = ""
+    #: The ids of the guests, nodes or agents that it counts or names.
+    about: Sequence[str] = ()
 
 
 class GuestCounts:
@@ -66,7 +76,8 @@ class GuestCounts:
         self.without_repository = [entry for entry in guests if entry.upkeep.kept.lacks_repository]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
         self.unchecked = [one for one in guests if one.updates == "unknown" and not one.upkeep.kept.lacks_repository]
-        self.reboots = len(guest_search.find(guests, GuestQuery(updates="reboot")))
+        self.reboot_ids = [entry.guest.id for entry in guest_search.find(guests, GuestQuery(updates="reboot"))]
+        self.reboots = len(self.reboot_ids)
 
     def without(self, ids: Collection[str]) -> "GuestCounts":
         """Return the counts without some guests."""
@@ -77,22 +88,23 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
     """Return the list, the most urgent first, with the items of at ``most`` so many guests and hosts."""
     unchecked_hosts = sum(host.state == "unknown" and not host.kept.lacks_repository for host in fleet.hosts.values())
     looked_after = guests.without(fleet.unpatched)
-    items = [
-        *_outages(fleet),
-        *_of_machines(fleet, [state for state in fleet.states if state.tone != "ok"], most, "attention"),
-        *_installation(fleet),
-        *_failed_work(fleet),
-        *_urgent_cves(fleet.cves),
-        *_security_updates(fleet, guests),
-        *_missing_repositories(fleet, looked_after),
-        *_doubtful_work(fleet),
-        *_node_warnings(fleet),
-        *_findings(fleet),
-        *_reboots(fleet, looked_after),
-        *_unknown_states(fleet, guests),
-        *_unknown_updates(looked_after, unchecked_hosts),
-        *_unknown_cves(fleet.cves),
+    groups = [
+        ("state", _outages(fleet)),
+        ("patches", _of_machines(fleet, [state for state in fleet.states if state.tone != "ok"], most, "attention")),
+        ("installation", _installation(fleet)),
+        ("orders", _failed_work(fleet)),
+        ("cves", _urgent_cves(fleet.cves)),
+        ("security updates", _security_updates(fleet, guests)),
+        ("repositories", _missing_repositories(fleet, looked_after)),
+        ("schedules", _doubtful_work(fleet)),
+        ("storage", _node_warnings(fleet)),
+        ("findings", _findings(fleet)),
+        ("reboots", _reboots(fleet, looked_after)),
+        ("state", _unknown_states(fleet, guests)),
+        ("updates", _unknown_updates(looked_after, unchecked_hosts)),
+        ("cves", _unknown_cves(fleet.cves)),
     ]
+    items = [replace(item, topic=item.topic or topic) for topic, group in groups for item in group]
     return sorted(items, key=lambda item: TONES.index(item.tone))
 
 
@@ -109,7 +121,7 @@ def item_of(fleet: Overview, state: State) -> Item:
         line = f"This has halted the rollout {short(rollout.name or rollout.id[:16])}; {outlook}."
         state = replace(state, tone=state.tone if goes_on else "bad", lines=[*state.lines, line])
     detail = " ".join([*state.lines, state.advice]).strip()
-    return Item(state.tone, state.path, short(state.title, 160), detail, state.at, state)
+    return Item(state.tone, state.path, short(state.title, 160), detail, state.at, state, about=[state.machine.id])
 
 
 def open_fixes(fleet: Overview, entry: Entry) -> int:
@@ -120,12 +132,19 @@ def open_fixes(fleet: Overview, entry: Entry) -> int:
 def _outages(fleet: Overview) -> Iterator[Item]:
     for cluster in _with_status(fleet.clusters, "no quorum"):
         title = f"Cluster {short(cluster['cluster_name'])} has no quorum"
-        yield Item("bad", NODES, title, "Guests cannot be started or changed.", cluster["updated_at"])
+        yield Item("bad", NODES, title, "Guests cannot be started or changed.", cluster["updated_at"], topic="quorum")
 
     offline = _with_status(fleet.nodes, "offline")
     for node in offline[:FIRST_FEW]:
         title = f"Node {short(node['name'])} is offline"
-        yield Item("bad", f"{NODES}/{node['id']}", title, "The status of its guests is unknown.", node["state_since"])
+        yield Item(
+            "bad",
+            f"{NODES}/{node['id']}",
+            title,
+            "The status of its guests is unknown.",
+            node["state_since"],
+            about=[node["id"]],
+        )
     yield from _more(offline, "bad", NODES, "offline nodes")
 
 
@@ -141,7 +160,17 @@ def _installation(fleet: Overview) -> Iterator[Item]:
     for code in dict.fromkeys(problem.code for problem in fleet.installation):
         alike = [problem for problem in fleet.installation if problem.code == code]
         for one in alike[:FIRST_FEW]:
-            yield Item(one.tone, one.path, short(one.title, 160), one.cause, one.since, advice=one.advice)
+            topic = "agents" if one.path.startswith(AGENTS) else ""
+            yield Item(
+                one.tone,
+                one.path,
+                short(one.title, 160),
+                one.cause,
+                one.since,
+                advice=one.advice,
+                topic=topic,
+                about=[one.subject],
+            )
         if others := alike[FIRST_FEW:]:
             titles = first_of([short(one.title, 160) for one in others], FIRST_FEW)
             yield Item(others[0].tone, others[0].path, f"More of this kind: {len(others)}", titles, count=len(others))
@@ -155,7 +184,14 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
 
     for row in fleet.maintenances:
         url, title = f"/console/maintenances/{row.order.id}", f"Maintenance of {short(row.name)} is {row.state}"
-        yield Item("bad" if row.state == "halted" else "warn", url, title, row.order.reason, row.order.updated_at)
+        yield Item(
+            "bad" if row.state == "halted" else "warn",
+            url,
+            title,
+            row.order.reason,
+            row.order.updated_at,
+            topic="maintenance",
+        )
 
     yield from (_rollout_item("bad", rollout) for rollout in fleet.rollouts if rollout.state == "halted")
 
@@ -215,6 +251,7 @@ def _security_updates(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
 
 def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessment]) -> Item:
     """Return an item of security updates as a mere warning if they only wait for their schedule."""
+    item = replace(item, about=list(machines))
     troubled = {state.machine.id for state in (*fleet.states, *fleet.seen) if state.tone == "bad"}
     if all(key in fleet.due_soon and key not in troubled and not status.left for key, status in machines.items()):
         return replace(item, tone="warn", detail=f"{item.detail} A run is scheduled within a week.".strip())
@@ -277,21 +314,30 @@ def _failed_tasks(newest_first: Sequence[dict[str, Any]]) -> Iterator[Item]:
         times = f" {counted(len(tasks), 'time')}" if len(tasks) > 1 else ""
         nodes = first_of(sorted({short(task["node"]) for task in tasks}), FIRST_FEW)
         title = f"Task {short(last['kind'])} {short(last['about'])} failed{times} on {nodes}"
-        yield Item("warn", node_url(last["node"], last["cluster_name"]), title, last["status"], last["started_at"])
+        yield Item(
+            "warn",
+            node_url(last["node"], last["cluster_name"]),
+            title,
+            last["status"],
+            last["started_at"],
+            topic="tasks",
+        )
 
 
 def _findings(fleet: Overview) -> Iterator[Item]:
     for kind, found in by_kind(item for item in fleet.findings if item.state == "open").items():
         detail = f"{first_of([item.name for item in found], FIRST_FEW)}." if found[1:] else found[0].detail
         title, since = headline(kind, short(found[0].name), len(found)), min(item.first_seen_at for item in found)
-        yield Item("warn", f"/console/findings?kind={kind}", title, detail, since)
+        topic, ids = _FINDING_TOPICS.get(kind, ""), [item.object_id for item in found]
+        yield Item("warn", f"/console/findings?kind={kind}", title, detail, since, topic=topic, about=ids)
 
 
 def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     if guests.reboots:
-        yield Item("warn", f"{GUESTS}?updates=reboot", f"Reboot required for {counted(guests.reboots, 'guest')}")
-    if hosts := [host for host in fleet.hosts.values() if host.brief["restart_required"]]:
-        yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}")
+        title = f"Reboot required for {counted(guests.reboots, 'guest')}"
+        yield Item("warn", f"{GUESTS}?updates=reboot", title, about=guests.reboot_ids)
+    if hosts := [key for key, host in fleet.hosts.items() if host.brief["restart_required"]]:
+        yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}", about=hosts)
 
 
 def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
@@ -336,7 +382,7 @@ def _more(things: Sequence[object], tone: str, url: str, label: str) -> Iterator
 
 def _rollout_item(tone: str, rollout: Rollout) -> Item:
     title = f"Rollout {short(rollout.name or rollout.id[:16])} is {words(rollout.state)}"
-    return Item(tone, f"/console/rollouts/{rollout.id}", title, rollout.reason, rollout.created_at)
+    return Item(tone, f"/console/rollouts/{rollout.id}", title, rollout.reason, rollout.created_at, topic="rollout")
 
 
 def _url_of(agent: Agent) -> str:
