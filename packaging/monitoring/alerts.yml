@@ -1,9 +1,14 @@
-# Alert rules for /api/rollouts/metrics, scraped as the job nanny-ops-rollouts. All control planes of a database report
-# the same values, so each rule drops the label instance.
+# Alert rules for /api/rollouts/metrics, scraped as the job nanny-ops-rollouts, and for /api/upkeep/metrics.
+# All control planes of a database report the same values, so each rule drops the label instance.
 ---
 groups:
   - name: nanny-ops
     rules:
+      - alert: NannyNeedsAttention
+        expr: max without (instance) (nanny_condition{state!="works"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A patch has left {{ $labels.name }} in the condition {{ $labels.state }}; see 'nanny-ops status'."
       - alert: NannyRolloutHalted
         expr: max without (instance) (nanny_rollout_halted) == 1
         labels: {severity: critical}

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.protocol.condition import WORDS
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.skipif(not shutil.which("promtool"), reason="promtool of the package prometheus is missing")
@@ -24,9 +25,10 @@ def test_the_metrics_are_valid_and_are_those_that_are_queried(fleet: TestClient,
     fleet.post("/api/rollouts", json={"policy": {"mode": "apply"}, "all": True}).raise_for_status()
     exported = fleet.get("/api/rollouts/metrics").text
     promtool("check", "metrics", text=exported)
-    assert set(re.findall(r"nanny_\w+", ALERTS.read_text() + DASHBOARD.read_text())) == set(
-        re.findall(r"TYPE (\w+)", exported)
-    )
+    of_guests = fleet.get("/api/upkeep/metrics").text
+    promtool("check", "metrics", text=of_guests)
+    queried = set(re.findall(r"nanny_\w+", ALERTS.read_text() + DASHBOARD.read_text()))
+    assert queried - set(re.findall(r"TYPE (\w+)", of_guests)) == set(re.findall(r"TYPE (\w+)", exported))
     panels = json.loads(DASHBOARD.read_text().replace("$__range", "7d"))["panels"]
     queries = enumerate(target["expr"] for panel in panels for target in panel["targets"])
     rules = [{"record": f"query{number}", "expr": query} for number, query in queries]
@@ -37,6 +39,10 @@ def test_the_metrics_are_valid_and_are_those_that_are_queried(fleet: TestClient,
 @pytest.mark.parametrize(
     ("alert", "series", "hourly", "firing"),
     [
+        *(
+            ("NannyNeedsAttention", f'nanny_condition{{state="{state}"}}', "1 _", {0: int(state != "works"), 1: 0})
+            for state in WORDS
+        ),
         ("NannyRolloutHalted", "nanny_rollout_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyMaintenanceHalted", "nanny_maintenance_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyApprovalPending", 'nanny_rollouts{state="awaiting_approval"}', "1+0x5", {3: 0, 5: 1}),

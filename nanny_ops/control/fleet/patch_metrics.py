@@ -1,4 +1,4 @@
-"""Pending updates of hosts and guests for Prometheus."""
+"""Pending updates and conditions of hosts and guests for Prometheus."""
 
 from collections.abc import Iterable
 
@@ -12,6 +12,7 @@ HELP = {
     "nanny_security_updates_pending": "Known security updates among them, also held ones; absent if it is unknown.",
     "nanny_image_updates_pending": "Container images of a guest that are known to have an update.",
     "nanny_image_updates_unknown": "Container images of a guest of which that is unknown, or was not checked.",
+    "nanny_condition": "How patches have left a host or guest: works, needs_repair, given_up or unknown.",
 }
 
 
@@ -26,6 +27,8 @@ def exposition(rows: Iterable[UpkeepRow]) -> bytes:
             key=row.guest_id or row.agent_id or "",
         )
         lines["nanny_updates_state"].append(f"{labels},{written(state=_state(row))}}} 1")
+        if row.condition is not None:
+            lines["nanny_condition"].append(f"{labels},{written(state=row.condition.state)}}} 1")
         for name, count in (("nanny_updates_pending", row.pending), ("nanny_security_updates_pending", row.security)):
             if count or (count == 0 and row.package_state != "unknown"):
                 lines[name].append(f"{labels}}} {count}")

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.views.upkeep import UpkeepState
 
 #: Default and maximum number of rows in a response.
@@ -45,3 +46,7 @@ class HostRow:
     restart_required: bool | None
     #: All further data about it.
     facts: dict[str, Any] = field(default_factory=dict)
+    #: Whether its patches have left it working, of which its updates say nothing; absent before 0.7.0.
+    condition: Condition | None = None
+    #: Null unless it needs attention, or a failure still keeps an update from it.
+    story: Story | None = None

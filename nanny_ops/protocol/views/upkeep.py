@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
+from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.views.image import ImageCounts
 from nanny_ops.protocol.views.updater import ApplicationStatus
@@ -53,3 +54,7 @@ class UpkeepRow:
     kept_by: KeptBy = ""
     #: The applications of a guest that have an updater. One with a newer version makes ``state`` pending.
     applications: list[ApplicationStatus] = field(default_factory=list)
+    #: Whether its patches have left it working, of which its updates say nothing; absent before 0.7.0.
+    condition: Condition | None = None
+    #: Null unless it needs attention, or a failure still keeps an update from it.
+    story: Story | None = None

@@ -5,7 +5,9 @@ from typing import Annotated, Any
 from fastapi import Query, Response
 from pydantic_core import to_json
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import host
+from nanny_ops.control.fleet.api.conditions import with_conditions
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed
 from nanny_ops.control.http.router import Router
@@ -27,8 +29,12 @@ async def list_hosts(
 
     Revoked hosts and guests that are gone are omitted.
     """
-    now = control.clock()
-    found, total = await control.database.read(lambda tx: host.page(tx, person, limit, offset, now))
+
+    def read(tx: Tx) -> tuple[list[HostRow], int]:
+        rows, total = host.page(tx, person, limit, offset, control.clock())
+        return with_conditions(tx, person, rows), total
+
+    found, total = await control.database.read(read)
     # Serialize directly: validating a thousand of our own rows again would take longer than the rest of the request.
     body = {"items": [vars(row) for row in found], "total": total, "limit": limit, "offset": offset}
     return Response(to_json(body), media_type="application/json", headers={"X-Total-Count": str(total)})

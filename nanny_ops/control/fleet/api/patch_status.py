@@ -6,7 +6,9 @@ from typing import Annotated
 from fastapi import Query, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import patch_metrics, patch_status
+from nanny_ops.control.fleet.api.conditions import with_conditions
 from nanny_ops.control.fleet.api.exposition import TEXT
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
@@ -34,9 +36,12 @@ async def list_upkeep(
 ) -> Listed[UpkeepRow]:
     """List pending updates of hosts and guests, most first; what was never checked is unknown."""
     wanted = patch_status.TargetFilter(state=state or "", support=support or "", security=security, restart=restart)
-    found, total = await control.database.read(
-        lambda tx: patch_status.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
-    )
+
+    def read(tx: Tx) -> tuple[list[UpkeepRow], int]:
+        rows, total = patch_status.page(tx, person, wanted, paging.limit, paging.offset, control.clock())
+        return with_conditions(tx, person, rows), total
+
+    found, total = await control.database.read(read)
     held = await control.database.read(lambda tx: hold_list.sentences(tx, person.teams, control.clock()))
     rows = [replace(row, why=f"{held.get(row.guest_id or row.agent_id or '', '')} {row.why}".strip()) for row in found]
     return paging.of(rows, total)
@@ -44,9 +49,10 @@ async def list_upkeep(
 
 @router.get("/metrics", response_class=Response, responses={200: TEXT})
 async def export_upkeep_metrics(person: AsPerson, control: Control) -> Response:
-    """Export the pending updates of hosts and guests for Prometheus. Needs a token with the scope read."""
-    everything, now = patch_status.TargetFilter(), control.clock()
-    text = await control.database.read(
-        lambda tx: patch_metrics.exposition(patch_status.page(tx, person, everything, patch_status.MAX_ROWS, 0, now)[0])
-    )
-    return Response(text, media_type=CONTENT_TYPE_LATEST)
+    """Export pending updates and conditions of hosts and guests for Prometheus. Needs a token with the scope read."""
+
+    def read(tx: Tx) -> bytes:
+        rows, _ = patch_status.page(tx, person, patch_status.TargetFilter(), patch_status.MAX_ROWS, 0, control.clock())
+        return patch_metrics.exposition(with_conditions(tx, person, rows))
+
+    return Response(await control.database.read(read), media_type=CONTENT_TYPE_LATEST)

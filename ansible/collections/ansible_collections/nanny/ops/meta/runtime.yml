@@ -17,6 +17,7 @@ action_groups:
     - cve_info
     - enrollment_token
     - enrollment_token_info
+    - guest_info
     - hold
     - hold_info
     - image_info

@@ -11,6 +11,7 @@ version_added: 0.1.0
 description:
   - Gets all hosts with an agent and their guests from the control plane, 2000 per request.
   - All data about a host is in its variable C(nanny), with further reported details in C(nanny.facts).
+  - C(nanny.condition.state) says how its patches have left it, and C(nanny.story) why, as in M(nanny.ops.guest_info).
   - An order for it needs C(nanny.agent_id) and C(nanny.vmid).
   - The variable C(nanny_control_plane) has the C(url), C(ca_file) and C(validate_certs) of this inventory, for
     tasks that call the control plane. The token is in no variable.
@@ -46,6 +47,7 @@ options:
       - Prefix of the group names.
       - There are groups by kind, node, cluster, tag, pool, operating system, status and patch status, and one for hosts
         that need a restart, such as C(nanny_lxc), C(nanny_node_pve1), C(nanny_tag_web), C(nanny_restart_required).
+      - Each condition has a group, such as C(nanny_condition_works) and C(nanny_condition_needs_repair).
       - C(nanny_unreachable) has the hosts to which nothing may connect.
     type: str
     default: nanny_
@@ -233,6 +235,8 @@ def group_names(row):
     words = ["hosts" if row["kind"] == "host" else row["kind"]]
     singles = ("node", "cluster", "pool", "os", "status", "upkeep")
     words += ["%s_%s" % (name, row[name]) for name in singles if row[name]]
+    if row.get("condition"):  # a control plane before 0.7.0 has none
+        words.append("condition_" + row["condition"]["state"])
     words += ["tag_" + tag for tag in row["tags"]]
     if row.get("unreachable_reason"):
         words.append("unreachable")
