@@ -49,6 +49,8 @@ from nanny_ops.protocol.text.clock import now as utc_now
 log = logging.getLogger(__name__)
 #: Seconds between checks of the token file while waiting for a new identity.
 WATCH = 5.0
+#: Seconds until a refused agent asks again, at first and at most; a restore may have brought its identity back.
+ASK_FIRST, ASK_CAP = 60.0, 600.0
 DAY = 86_400
 #: Seconds without a heartbeat after which a loop counts as stuck; exceeds its longest wait including retries.
 STALL_TIMEOUT = 900.0
@@ -217,12 +219,13 @@ async def _run_session(
     if reason and identity is not None:
         action = "run nanny-agent register --force" if static is None else "give it another static token"
         log.error(
-            "event=identity_refused agent_id=%s reason=%r action='%s; nothing is sent until then'",
+            "event=identity_refused agent_id=%s reason=%r action='%s, unless the control plane is being restored; "
+            "the agent only asks again every few minutes'",
             identity.agent_id or "unknown",
             reason,
             action,
         )
-        await _await_new_identity(identity, dependencies, stop)
+        await first_of(_await_new_identity(identity, dependencies, stop), _await_acceptance(settings, dependencies))
 
 
 def make_static_token(settings: Settings, dependencies: Dependencies) -> StaticToken:
@@ -262,6 +265,32 @@ async def _await_new_identity(tokens: Tokens | StaticToken, dependencies: Depend
         if token is not None and token != mark:
             log.info("event=identity_replaced agent_id=%s", token[0] or "unknown")
             return
+
+
+async def _await_acceptance(settings: Settings, dependencies: Dependencies) -> None:
+    """Ask until the control plane accepts the identity again. A session would also run orders and offline schedules."""
+    wait = ASK_FIRST
+    while True:
+        await dependencies.sleep(wait * (1 + dependencies.random()) / 2)
+        try:
+            await _prove_identity(settings, dependencies)
+        except NannyError as error:
+            log.debug("event=identity_not_accepted reason=%r", error.message)
+            wait = min(2 * wait, ASK_CAP)
+        else:
+            log.info("event=identity_accepted")
+            return
+
+
+async def _prove_identity(settings: Settings, dependencies: Dependencies) -> None:
+    if static_token(settings):
+        await make_static_token(settings, dependencies).identify()
+        return
+    store, client = TokenStore(settings.token_path), make_client(settings, dependencies)
+    try:
+        await Tokens(store, make_anonymous_post(client), dependencies.now).renew(store.load().access_token)
+    finally:
+        await client.close()
 
 
 def _make_relocation(settings: Settings, context: Context) -> relocation.Relocation | None:

@@ -85,19 +85,35 @@ def test_daemon_sends_metrics_and_runs_open_orders(daemon: Daemon) -> None:
     assert lock.holder(daemon.settings.state_dir) is None
 
 
-def test_a_revoked_agent_says_so_once_and_sends_nothing(daemon: Daemon, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_revoked_agent_says_so_once_and_only_asks_again(daemon: Daemon, caplog: pytest.LogCaptureFixture) -> None:
     daemon.plane.rules.append(lambda _request: refuse(403, "agent_revoked"))
 
     async def story() -> None:
         await until_async(lambda: "identity_refused" in caplog.text)
         sent = len(daemon.plane.requests)
-        await asyncio.sleep(0.3)
-        assert len(daemon.plane.requests) == sent
+        await until_async(lambda: len(daemon.plane.requests) > sent + 2)
+        assert set(daemon.plane.requests[sent:]) == {("POST", "/api/auth")}
 
     with caplog.at_level(logging.INFO):
         daemon.live(story)
     assert caplog.text.count("identity_refused") == 1
-    assert len(daemon.plane.requests) <= 3
+    assert caplog.text.count("event=started") == 1
+    assert len([path for _, path in daemon.plane.requests if path != "/api/auth"]) <= 3
+
+
+def test_a_refused_agent_returns_once_it_is_known_again(daemon: Daemon, caplog: pytest.LogCaptureFixture) -> None:
+    daemon.plane.rules.append(lambda _request: refuse(401, "invalid_grant"))
+    renewed = {"access_token": "b", "refresh_token": "s", "expires_in": 3600, "agent_id": "agent-1"}
+
+    async def story() -> None:
+        await until_async(lambda: "identity_refused" in caplog.text)
+        daemon.plane.rules[:] = [
+            lambda sent: httpx.Response(200, json=renewed) if sent.url.path == "/api/auth" else None
+        ]
+        await until_async(lambda: daemon.plane.readings)
+
+    daemon.live(story)
+    assert daemon.store.load().refresh_token == "s"
 
 
 def test_new_registration_resumes_a_revoked_daemon(daemon: Daemon, caplog: pytest.LogCaptureFixture) -> None:
