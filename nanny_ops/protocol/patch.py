@@ -113,6 +113,8 @@ class PatchRecord(PatchOptions):
     client: ClientCheck | None = None
     #: The rule of the rollout that reboots the target after this patch, and then verifies it.
     reboot: Literal["never", "if-required", "always"] = "never"
+    #: That rollout's ``max_rollbacks`` if it searches on the guest. The agent only gives it back after a restore.
+    search_rollbacks: int = 0
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
     #: Asks for the installed packages: the digest of the list that the control plane has, or ``none``.

@@ -121,6 +121,11 @@ class RolloutTerms:
         """Return whether the run of a failure searches for its cause on the guest, where clones cannot."""
         return self.continues and self.max_rollbacks > 1
 
+    @property
+    def search_rollbacks(self) -> int:
+        """Return the rollbacks that such a search may cost a guest in one run; 0 without one."""
+        return self.max_rollbacks if self.tries_on_guest else 0
+
     def describe_policy(self) -> list[str]:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
         usual, parts = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]

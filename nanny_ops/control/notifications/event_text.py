@@ -165,6 +165,9 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     elif kind == "node.offline":
         lines.append("The other nodes of its cluster do not see it; the state of its guests is unknown.")
     facts = {"cluster": record["cluster_name"], **detail, "time": record["at"]}
+    if facts.pop("recovered", False):
+        happened += ", before the control plane's restore"
+        facts["time"] = facts.pop("finished_at")
     lines = [*first, *lines]
     lines += [
         f"{_words(name.removesuffix('_mb').removesuffix('_at')).capitalize()}: {_value(name, value)}"

@@ -48,9 +48,10 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
     if to not in MOVES[Status(order.status)]:
         raise Conflict(f"The order is {order.status}; it cannot become {to}.", status=order.status)
     changed = {**values, "status": to.value, "updated_at": now}
+    # A recovered order knows its end before its result arrives.
+    known_end = order.finished_at if order.status == Status.RUNNING else None
     if to in ENDED:
-        # A recovered order knows its end before its result arrives.
-        changed.setdefault("finished_at", (order.status == Status.RUNNING and order.finished_at) or now)
+        changed.setdefault("finished_at", known_end or now)
         if "verdict" not in changed and (verdict := find(order.kind).judge(replace(order, **changed))):
             changed["verdict"] = verdict
     order_store.change(tx, order.id, **changed)
@@ -60,7 +61,7 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
     if to in ENDED:
         log_audit(tx, moved, "end", now)
         breaker.record_result(tx, moved, now)
-        emit_end(tx, moved, now)
+        emit_end(tx, moved, now, is_recovered=known_end is not None)
         parent.wake_parent(tx, moved, now)
         find(order.kind).on_end(tx, moved, now)
     return moved
@@ -107,9 +108,10 @@ def emit_status(tx: Tx, order: StoredOrder) -> None:
     event_store.emit(tx, order, "status", data, began.get(status, order.finished_at) or order.updated_at)
 
 
-def emit_end(tx: Tx, order: StoredOrder, now: datetime) -> None:
+def emit_end(tx: Tx, order: StoredOrder, now: datetime, *, is_recovered: bool = False) -> None:
     """Emit the fleet's event of an order's end; a late result with another outcome emits a second one."""
-    emit_to_fleet(tx, order, "ended", lambda: find(order.kind).end_detail(order), now)
+    earlier = {"recovered": True, "finished_at": stamp_optional(order.finished_at)} if is_recovered else {}
+    emit_to_fleet(tx, order, "ended", lambda: find(order.kind).end_detail(order) | earlier, now)
 
 
 def emit_to_fleet(tx: Tx, order: StoredOrder, happened: str, more: Callable[[], dict[str, Any]], now: datetime) -> None:

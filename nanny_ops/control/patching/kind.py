@@ -163,6 +163,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             reads_connections=spec.reads_connections,
             client=spec.client,
             reboot=spec.reboot,
+            search_rollbacks=spec.search_rollbacks,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
             restart_also=spec.restart_also,

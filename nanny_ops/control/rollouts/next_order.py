@@ -118,7 +118,8 @@ def _completed(run: Run, target: Target, machine: Candidate, child: StoredOrder)
     child = version_limit.with_updaters(run, target, child, is_bound=_is_bound(run))
     if machine.guest is None:
         return child
-    return child.with_request(replace(child.request_as(PatchSpec), reboot=drafts.reboot_rule(run, target)))
+    spec = replace(child.request_as(PatchSpec), search_rollbacks=run.request.search_rollbacks)
+    return child.with_request(replace(spec, reboot=drafts.reboot_rule(run, target)))
 
 
 def _health_check(run: Run, target: Target, machine: Candidate) -> StoredOrder:

@@ -11,10 +11,15 @@ from sqlalchemy import select
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.tables import core as core_tables
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import event_text
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.order_kind import find, record_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import recovery
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.failure.search.state import Search
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
@@ -87,6 +92,19 @@ def test_a_recovered_patch_keeps_the_fields_by_which_its_result_is_read(site: Da
     assert spec.client is not None
 
 
+@pytest.mark.parametrize("rollbacks", [1, 4])
+def test_a_recovered_patch_is_searched_as_by_its_lost_rollout(night: ScheduledFleet, rollbacks: int) -> None:
+    night.add(after_failure="continue", max_rollbacks=rollbacks)
+    night.run(4 * 3600)
+    placed = next(job.order for job in night.jobs if job.kind == "apply")
+    recovered = replace(placed, parent_id=None, request=find("patch").read_record(record_of(placed)))
+    before, after = night.database.read_now(
+        lambda tx: [reading.limits(tx, one, [], Search()) for one in (placed, recovered)]
+    )
+    assert after == before
+    assert after.is_thorough == (rollbacks > 1)
+
+
 def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Database, now: datetime) -> None:
     for _ in range(2):
         site.write_now(lambda tx: recover(tx, now))
@@ -97,6 +115,10 @@ def test_a_lost_reboot_is_in_the_audit_log_once_and_keeps_its_times(site: Databa
     actions = select(core_tables.audit.c.action).order_by(core_tables.audit.c.seq)
     logged = site.read_now(lambda tx: tx.connection.execute(actions).scalars().all())
     assert logged == ["reboot.create", "order.recover", "reboot.end"]
+    event = site.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(AGENT.team_id)))[-1]
+    text = site.read_now(lambda tx: event_text.describe(tx, AGENT.team_id, event.payload["record"]))
+    assert text.title.endswith("before the control plane's restore")
+    assert f"{now - timedelta(minutes=60):%H:%M}" in text.lines[-1]
 
 
 @pytest.mark.parametrize(

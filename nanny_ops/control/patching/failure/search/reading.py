@@ -36,12 +36,13 @@ def pool(tx: Tx, order: StoredOrder, ranking: Ranking, changes: Sequence[Package
 def limits(tx: Tx, patch: StoredOrder, reports: Sequence[PatchReport], search: Search) -> Limits:
     """Return the limits of a search after a failed patch; a guest that is quiet during one try still has its intake."""
     terms = terms_of(tx, patch)
-    if terms is None or not terms.tries_on_guest:
+    rollbacks = (terms or patch.request_as(PatchSpec)).search_rollbacks  # a restore may have lost the rollout
+    if not rollbacks:
         return Limits()
     had_intake = search.limits.has_intake and bool(search.pools or search.freed)
     if had_intake or any(report.intake or report.outside_state for report in reports):
         return Limits(is_thorough=True, has_intake=True)
-    return Limits(max_failures=max(MAX_FAILURES, RUNS * terms.max_rollbacks), is_thorough=True)
+    return Limits(max_failures=max(MAX_FAILURES, RUNS * rollbacks), is_thorough=True)
 
 
 def terms_of(tx: Tx, patch: StoredOrder) -> RolloutTerms | None:
