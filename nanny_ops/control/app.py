@@ -4,7 +4,7 @@ import asyncio
 import logging
 import sys
 from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, ExitStack, asynccontextmanager, closing
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -18,13 +18,13 @@ from nanny_ops.control import legacy, scheduler
 from nanny_ops.control.accounts.keyring import Keyring, load_secret
 from nanny_ops.control.accounts.sessions import Sessions
 from nanny_ops.control.accounts.store import team_store
-from nanny_ops.control.admin import planes, runtime_setting
+from nanny_ops.control.admin import pairing, planes, restore_notice, runtime_setting
 from nanny_ops.control.admin.membership import Membership
 from nanny_ops.control.advisories.matcher import Matcher
 from nanny_ops.control.advisories.refresh import Refresher
 from nanny_ops.control.agents.overload import Overload
 from nanny_ops.control.db import schema, storage_fault
-from nanny_ops.control.db.database import Database, Tx, sqlite_url
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.db.topic import Topic
 from nanny_ops.control.events.bus import Bus
 from nanny_ops.control.events.worker import Worker
@@ -67,8 +67,18 @@ def make_keyring(settings: Settings) -> Keyring:
 
 def open_database(settings: Settings, keyring: Keyring | None = None) -> Database:
     """Return the data directory's database, or PostgreSQL's; without a keyring, with one of its own."""
-    seal = (keyring or make_keyring(settings)).seal
-    return Database(settings.database_url.get_secret_value() or sqlite_url(settings.data_dir), seal=seal)
+    return pairing.connect(settings, keyring or make_keyring(settings))
+
+
+def open_prepared(settings: Settings) -> Database:
+    """Return the migrated database for a command. Raises SettingsError if the database or its key is lost."""
+    pairing.require_both(settings)
+    with ExitStack() as on_failure:
+        database = on_failure.enter_context(closing(open_database(settings)))
+        prepare(database)
+        pairing.mark_used(settings)
+        on_failure.pop_all()
+    return database
 
 
 def make_state(settings: Settings) -> State:
@@ -242,8 +252,10 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
     """Migrate, load the shipped data and follow the log; requests get 503 until this is done."""
     try:
         await asyncio.to_thread(prepare, state.database)
+        await asyncio.to_thread(pairing.mark_used, state.settings)
         if state.membership is None:
             await asyncio.to_thread(state.database.write_now, lambda tx: signature.adopt(tx, state.signer, now()))
+        await asyncio.to_thread(restore_notice.announce, state.database, state.settings.data_dir, now())
         state.database.start()
         await state.database.write(lambda tx: runtime_setting.publish(tx, state.settings))
         await runtime_setting.refresh(state.database, state.settings)
@@ -259,8 +271,7 @@ async def _open(state: State, runner: PlaybookRunner) -> None:
         raise
     except Exception as error:
         if damage := storage_fault.damage(error):
-            reason = f"The database in {state.settings.data_dir} is damaged: {damage}. {storage_fault.AFTER_DAMAGE}"
-            log.critical("cannot start", reason=reason)
+            log.critical("cannot start", reason=damage)
         else:
             log.critical("cannot start", exc_info=error)
         state.phase = "failed"

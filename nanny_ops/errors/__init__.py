@@ -37,7 +37,7 @@
         │       └── GuestProgramMissing · GuestProgramLost · GuestProgramUnfinished · GuestFileDamaged
         ├── CommandRefused
         └── SpoolError: DiskFull
-    SettingsError (exit code 2: an option or setting is wrong): NotSignedIn
+    SettingsError (exit code 2: an option or setting is wrong): NotSignedIn · DatabaseEmpty
 
 Services raise them; the API converts them to responses, flat for agents and nested for operators. The docstring of a
 class is its default message. ``code`` is the error code for agents, ``operator_code`` the one for operators.
@@ -155,6 +155,7 @@ from nanny_ops.errors.proxmox import (
     TaskUnfinished,
 )
 from nanny_ops.errors.root import (
+    DatabaseEmpty,
     NannyError,
     NotSignedIn,
     SettingsError,
@@ -178,6 +179,7 @@ __all__ = [
     "Conflict",
     "DataInvalid",
     "DataUnreadable",
+    "DatabaseEmpty",
     "DatabaseUnreachable",
     "DiskFull",
     "ExpiredToken",

@@ -40,6 +40,12 @@ class SettingsError(NannyError):
     code = "settings_error"
 
 
+class DatabaseEmpty(SettingsError):
+    """The database is empty, since the control plane has never started."""
+
+    code = "database_empty"
+
+
 class NotSignedIn(SettingsError):
     """You are not signed in; run 'nanny-ops login', or set NANNY_URL and NANNY_TOKEN."""
 

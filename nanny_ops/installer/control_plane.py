@@ -25,8 +25,8 @@ PORT = 8443
 LOGIN, AUTHORITIES = "/root/.config/nanny-ops/login.json", "/root/.config/nanny-ops/authorities.json"
 #: File -> the package of Debian that has it; nanny-ops-admin needs D-Bus.
 NEEDED = {"/usr/bin/python3": "python3", "/lib/systemd/system/dbus.socket": "dbus"}
-#: The exit code of nanny-ops for an unknown option.
-USAGE_ERROR = 2
+#: The exit codes of nanny-ops for an unknown option, and for the backup of an empty database.
+USAGE_ERROR, NO_DATA = 2, 4
 
 
 @dataclass(frozen=True)
@@ -189,6 +189,8 @@ class ControlPlane:
         if not (self._has_data() and self._starts()):
             return ""
         done = self.host.run(ADMIN, "db", "backup", "--json", timeout=2 * LONG)
+        if done.exit_code == NO_DATA:  # a first start was interrupted; after a loss, the service names the restore
+            return ""
         if is_earlier := done.exit_code == USAGE_ERROR:  # earlier releases lack the option, and print "PATH (SIZE)"
             done = self.host.run(ADMIN, "db", "backup", timeout=2 * LONG)
         if done.exit_code != 0:

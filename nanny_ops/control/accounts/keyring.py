@@ -1,5 +1,6 @@
 """Signed tokens, derived from one secret, so that the database stores only revocations and generations."""
 
+import fcntl
 import hashlib
 import hmac
 import json
@@ -26,6 +27,7 @@ Audience = Literal["user", "agent"]
 SESSION_IDLE, SESSION_LIFE = timedelta(days=14), timedelta(days=90)
 #: Minimum length of the secret, against guessing.
 MIN_SECRET_LENGTH = 32
+SECRET_FILE = "secret.key"  # noqa: S105  its name
 
 
 @dataclass(frozen=True)
@@ -175,24 +177,27 @@ def digest(token: str) -> str:
     return hashlib.sha256(token.encode()).hexdigest()
 
 
-def load_secret(data_dir: Path, given: str) -> bytes:
-    """Return the given secret, or the one in the data directory, created on first use with mode 0600."""
+def find_secret(data_dir: Path, given: str) -> bytes:
+    """Return the given secret, or the one in the data directory; empty if there is none. Raises SettingsError."""
     if given:
         if len(given) < MIN_SECRET_LENGTH:
             raise SettingsError(f"Setting 'secret_key' is too short; use at least {MIN_SECRET_LENGTH} characters.")
         return given.encode()
-    file = data_dir / "secret.key"
-    if not file.exists():
-        fresh = data_dir / f".secret.{secrets.token_hex(4)}"
-        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as out:
-            out.write(secrets.token_hex(32))
-        try:
-            os.link(fresh, file)  # fails if another process was faster: its key is used
-        except FileExistsError:
-            pass
-        finally:
-            fresh.unlink()
-    return file.read_text().strip().encode()
+    file = data_dir / SECRET_FILE
+    return file.read_text(errors="replace").strip().encode() if file.exists() else b""
+
+
+def load_secret(data_dir: Path, given: str) -> bytes:
+    """Return that secret; a file that is missing or empty gets a new one, with mode 0600."""
+    if not find_secret(data_dir, given):
+        with os.fdopen(os.open(data_dir / SECRET_FILE, os.O_RDWR | os.O_CREAT, 0o600), "r+") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            if not file.read().strip():  # else another process was faster, and its key is used
+                os.fchmod(file.fileno(), 0o600)
+                file.write(secrets.token_hex(32))
+                file.flush()
+                os.fsync(file.fileno())
+    return find_secret(data_dir, given)
 
 
 def _derive(secret: bytes, purpose: bytes) -> bytes:

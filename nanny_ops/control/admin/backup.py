@@ -4,6 +4,7 @@
 database), ``made_at`` and ``files``, the SHA-256 of every other member by its name.
 """
 
+import errno
 import hashlib
 import io
 import json
@@ -36,14 +37,16 @@ MACHINE, MACHINE_CAP = "machine/", 64 << 20
 DATABASE: Mapping[Kind, str] = {"sqlite": "nanny-ops.db", "postgresql": "postgresql.dump"}
 #: The keys in the data directory.
 KEYS = ("secret.key", "signing.key")
-#: Other content of the data directory that is backed up: keys, outputs of scripts, and the id by which playbook runs
-#: belong to this directory.
-INCLUDED = (*KEYS, "results", "playbooks/home")
+#: The id of a data directory, by which playbook runs and backups belong to it.
+HOME = "playbooks/home"
+#: Other content of the data directory that is backed up; ``results`` has the outputs of scripts.
+INCLUDED = (*KEYS, "results", HOME)
 #: What is backed up of each playbook run. Its variables and keys are not; they are deleted when the run ends.
 RUNS, OF_A_RUN = "playbooks/runs", ("began", "end.json", "events.jsonl", "output.txt")
 NAME = re.compile(r"nanny-ops-\d{8}T\d{6}Z\.tar\.gz")
 #: Compression level: most of the gain for little time.
 COMPRESSION = 3
+_UNREADABLE = (OSError, EOFError, tarfile.TarError, zlib.error, ValueError, TypeError)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -123,7 +126,11 @@ def unpack(file: Path, into: Path, as_service: AsService = nullcontext) -> Unpac
             found = os.fstat(source.fileno())
             digests, machine_files = _extract(source, into)
             manifest = Manifest(**json.loads((into / MANIFEST).read_text("utf-8")))
-    except (OSError, EOFError, tarfile.TarError, zlib.error, ValueError, TypeError) as error:
+    except _UNREADABLE as error:
+        if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
+            raise SettingsError(
+                f"{into.parent} has no room to unpack the backup. Nothing was changed; make room, and restore again."
+            ) from error
         raise SettingsError(f"{file} is not a readable backup: {_describe(error)}") from error
     if manifest.format != FORMAT:
         raise SettingsError(f"{file} has format {manifest.format}; this version of nanny-ops reads format {FORMAT}.")
@@ -184,6 +191,15 @@ def surplus(directory: Path, keep: int) -> list[Path]:
     """Return all but the newest ``keep`` backups of a directory."""
     found = sorted(path for path in directory.iterdir() if NAME.fullmatch(path.name))
     return found[:-keep]
+
+
+def home_of(file: Path) -> bytes:
+    """Return the id of the data directory that a backup was made of; empty if it has none, or cannot be read."""
+    with suppress(*_UNREADABLE), tarfile.open(file) as tar:
+        for member in tar:
+            if member.name == DATA + HOME and member.isreg() and (content := tar.extractfile(member)):
+                return content.read(100)
+    return b""
 
 
 def _members(data_dir: Path) -> Iterator[tuple[str, Path]]:

@@ -96,6 +96,8 @@ async def own_problem(database: Database, settings: Settings, schedule_pulse: Pu
 
 async def storage_problem(database: Database, settings: Settings) -> str:
     """Return why changes or outputs cannot be stored, else an empty string."""
+    if database.damage:
+        return database.damage
     if fault := await asyncio.to_thread(storage_fault.of_directory, settings.data_dir):
         return f"The data directory cannot be written: {fault}."
     return f"The database cannot be written: {fault}." if (fault := database.fault) else ""

@@ -10,7 +10,7 @@ from functools import partial
 
 import structlog
 
-from nanny_ops.control.admin import planes
+from nanny_ops.control.admin import pairing, planes
 from nanny_ops.control.admin.store import plane_store
 from nanny_ops.control.admin.store.plane_store import Plane
 from nanny_ops.control.db.database import Database, Tx
@@ -143,7 +143,7 @@ class Membership:
     def _register(self, tx: Tx) -> tuple[Plane, list[Plane]]:
         tx.lock(planes.START_LOCK)
         settings, now = self._settings, self._clock()
-        planes.check_secret(tx, settings, now)
+        pairing.check_key(tx, settings)
         home = Folders(settings.data_dir / "playbooks").home
         # The record names no signing key until the first sign of life has written its file.
         own = replace(planes.describe(tx, settings, now), process=self._peers.id)

@@ -1,7 +1,7 @@
 """The control planes of a PostgreSQL database: which there are, and whether they fit together.
 
 All need the same secret key. A control plane with another one would refuse the others' tokens, fail to decrypt what
-they store, and break the audit log, so it does not start.
+they store, and break the audit log, so :mod:`.pairing` refuses it.
 """
 
 import hashlib
@@ -17,12 +17,10 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from nanny_ops import __version__
-from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.admin.store import plane_store
 from nanny_ops.control.admin.store.plane_store import Plane
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.playbooks.folder import Folders
-from nanny_ops.control.scripts import signing
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 
@@ -40,27 +38,28 @@ OF_THE_MACHINE = frozenset(
 
 def describe(tx: Tx, settings: Settings, now: datetime) -> Plane:
     """Return the control plane with these settings; a data directory that none has used yet has no ``home``."""
-    place = f"{socket.gethostname()}:{settings.data_dir.absolute()}"[:512]
     home = Folders(settings.data_dir / "playbooks").known_home
-    return Plane(home=home, place=place, secret_id=_digest(tx.seal, "secret key"), seen_at=now)
+    return Plane(home=home, place=place_of(settings), secret_id=secret_id(tx), seen_at=now)
+
+
+def place_of(settings: Settings) -> str:
+    """Return the host name and the data directory of this control plane."""
+    return f"{socket.gethostname()}:{settings.data_dir.absolute()}"[:512]
+
+
+def secret_id(tx: Tx) -> str:
+    """Return a fingerprint of this control plane's secret key."""
+    return _digest(tx.seal, "secret key")
+
+
+def known(tx: Tx) -> list[Plane]:
+    """Return the control planes on record; SQLite and the databases of early releases have none."""
+    return plane_store.every(tx) if plane_store.has_table(tx) else []
 
 
 def is_up(plane: Plane, now: datetime) -> bool:
     """Return whether a control plane has given a sign of life lately, and has not stopped since."""
     return not plane.stopped and now - plane.seen_at < DOWN_AFTER
-
-
-def check_secret(tx: Tx, settings: Settings, now: datetime) -> None:
-    """Raise SettingsError if other control planes have another secret key; one that is alone may change its own."""
-    if tx.connection.dialect.name != "postgresql":
-        return
-    own, known = describe(tx, settings, now), plane_store.every(tx)
-    for other in known:
-        if other.secret_id != own.secret_id and not succeeds(own, other, now):
-            raise _refusal(settings, f"the control plane {other.place}")
-    # An earlier release has left no record, only its signature of the audit log.
-    if not (known or (settings.data_dir / signing.FILE).exists() or audit_store.is_signed_with_own_key(tx)):
-        raise _refusal(settings, "the control plane that has used this database so far")
 
 
 def register(tx: Tx, own: Plane) -> list[Plane]:
@@ -94,8 +93,7 @@ def accept_secret(tx: Tx, settings: Settings, now: datetime) -> list[str]:
 
 def require_all_down(tx: Tx, settings: Settings, now: datetime) -> None:
     """Raise SettingsError if another control plane runs."""
-    own, known = describe(tx, settings, now), plane_store.every(tx) if plane_store.has_table(tx) else []
-    if running := [other.place for other in known if is_up(other, now) and other.place != own.place]:
+    if running := [other.place for other in known(tx) if is_up(other, now) and other.place != place_of(settings)]:
         raise SettingsError(
             f"Stop the other control planes first: {', '.join(running)}. One that was killed counts as running for a "
             "minute."
@@ -121,26 +119,15 @@ def difference(own: Plane, other: Plane) -> str:
     return f"It differs from this control plane in {', '.join(shown)}; make them equal." if names else ""
 
 
-def homes_seen(known: Sequence[Plane], since: datetime) -> set[str]:
+def homes_seen(planes: Sequence[Plane], since: datetime) -> set[str]:
     """Return the data directories whose control planes ran since an instant."""
-    return {plane.home for plane in known if plane.seen_at >= since}
+    return {plane.home for plane in planes if plane.seen_at >= since}
 
 
 def succeeds(own: Plane, other: Plane, now: datetime) -> bool:
     """Return whether a record is of this control plane, also before it was moved or lost its data directory."""
     same = (own.home == other.home, own.place == other.place)
     return all(same) or (any(same) and not is_up(other, now))
-
-
-def _refusal(settings: Settings, other: str) -> SettingsError:
-    file = settings.data_dir / "secret.key"
-    here = "in the setting secret_key" if settings.secret_key.get_secret_value() else f"in {file}"
-    return SettingsError(
-        f"The secret key {here} is not that of {other}, and all control planes of a database need the same. "
-        f"Copy secret.key from its data directory to {file} and leave secret_key unset, or set secret_key to the same "
-        "value as there. If that key is lost or must be replaced, stop all control planes and run "
-        "'nanny-ops db accept-key' here."
-    )
 
 
 def _digest(seal: bytes, text: str) -> str:

@@ -98,6 +98,8 @@ class Database:
     _closed: bool = False
     #: The last fault of the storage, and its monotonic time.
     _fault: tuple[str, float] = ("", 0.0)
+    #: Set for good, with the remedy, once SQLite has met a damaged page; other pages may still work.
+    damage: str = ""
 
     def __post_init__(self) -> None:
         """Open nothing yet; engines connect on first use."""
@@ -199,6 +201,9 @@ class Database:
             log.error("database cannot be read", reason=str(error.orig))
             raise DatabaseUnreachable from error
         except (StatementError, UnicodeError, OverflowError) as error:
+            if damage := storage_fault.damage(error):
+                self.damage = damage
+                raise DatabaseUnreachable(damage) from error
             if not _is_unstorable(error):
                 raise
             raise BadRequest(UNSTORABLE) from error
@@ -319,6 +324,7 @@ class Database:
                 return
             if fault := storage_fault.of_error(error):
                 self._fault = (fault, time.monotonic())
+            self.damage = self.damage or storage_fault.damage(error)
             group[0].error = _translate(error)
         if topics:
             self._wake(topics)
@@ -386,6 +392,8 @@ def _in_savepoint(connection: Connection, work: _Work, run: Callable[[Tx], Any],
 def _translate(error: BaseException) -> BaseException:
     if _is_unstorable(error):
         return BadRequest(UNSTORABLE)
+    if damage := storage_fault.damage(error):
+        return DatabaseUnreachable(damage)
     fault = storage_fault.of_error(error)
     is_cut_off = isinstance(error, DBAPIError) and error.connection_invalidated  # such as after being idle too long
     if not (fault or is_cut_off or isinstance(error, OperationalError | InterfaceError | OSError)):

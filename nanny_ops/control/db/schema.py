@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from sqlalchemy import Connection, inspect, text
 from sqlalchemy.exc import DBAPIError
 
+from nanny_ops.control.db import storage_fault
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.engine import LONG_IDLE
 from nanny_ops.control.db.tables.account import identities
@@ -98,6 +99,8 @@ def require_readable(database: Database) -> str:
     try:
         return current(database)
     except DBAPIError as error:
+        if damage := storage_fault.damage(error):
+            raise DatabaseUnreachable(damage) from error
         reason = str(error.orig).partition("\n")[0]
         advice = (
             "Check data_dir and its database file" if database.sqlite else "Start PostgreSQL, or correct database_url"

@@ -13,7 +13,8 @@ FAULTS = {
     "25006": READ_ONLY,
     "58030": FAILING,
 }
-AFTER_DAMAGE = "Stop the control plane, and restore the last backup: nanny-ops-admin db restore --force FILE"
+RESTORE = "nanny-ops-admin db restore --force FILE"
+AFTER_DAMAGE = f"Stop the control plane, and restore the last backup: {RESTORE}"
 #: Free bytes below which a disk counts as full: one patch's output may not fit.
 MIN_FREE = 1024 * 1024
 
@@ -26,10 +27,12 @@ def of_error(error: BaseException) -> str:
 
 
 def damage(error: BaseException) -> str:
-    """Return SQLite's words if it has found its file damaged; empty for any other error."""
+    """Return SQLite's words and the remedy if it has found its file damaged; empty for any other error."""
     original = getattr(error, "orig", None)
     name = getattr(original, "sqlite_errorname", None) or ""
-    return str(original) if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")) else ""
+    if name.startswith(("SQLITE_CORRUPT", "SQLITE_NOTADB")):
+        return f"The database is damaged: {original}. {AFTER_DAMAGE}"
+    return ""
 
 
 def of_directory(path: Path) -> str:

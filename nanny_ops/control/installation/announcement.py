@@ -35,11 +35,14 @@ def record(tx: Tx, team_id: str, problems: Sequence[Problem], now: datetime) -> 
         rows[problem.key] = row
     if rows != before:
         installation_store.put_seen_problems(tx, team_id, list(rows.values()))
-    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), map(_change, due.values()), now)
+    for of_one_kind in due.values():
+        emit(tx, team_id, of_one_kind, now)
 
 
-def _change(problems: Sequence[Problem]) -> fleet_events.Change:
+def emit(tx: Tx, team_id: str, problems: Sequence[Problem], now: datetime) -> None:
+    """Emit one event for problems of one kind."""
     first = problems[0]
     named = [{"id": one.subject, "title": one.title, "detail": one.detail} for one in problems[:MAX_NAMED]]
     detail = {"code": first.code, "tone": first.tone, "path": first.path, "count": len(problems), "problems": named}
-    return fleet_events.Change(fleet_events.OWN_PROBLEM, f"installation/{first.code}", detail=detail)
+    change = fleet_events.Change(fleet_events.OWN_PROBLEM, f"installation/{first.code}", detail=detail)
+    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)

@@ -62,7 +62,10 @@ class InstallationWatch:
         from nanny_ops.control.notifications import outbox  # not loaded without need
 
         self._last_fault = now
-        alarm = message.alarm("The control plane cannot store anything, so nothing is patched", [fault, MAKE_ROOM], now)
+        title, lines = "The control plane cannot store anything, so nothing is patched", [fault, MAKE_ROOM]
+        if self.database.damage:
+            title, lines = "The control plane's database is damaged", [fault]
+        alarm = message.alarm(title, lines, now)
         targets = await self.database.read(lambda tx: notification_store.of_teams(tx, team_store.every(tx)))
         due = [one for one in targets if one.enabled and rule.hears_own_problems(one) and one.id not in self._alarmed]
         errors = await asyncio.gather(*(outbox.attempt(self.database, target, alarm, now) for target in due))

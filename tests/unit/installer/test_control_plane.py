@@ -92,6 +92,13 @@ def test_whichever_command_fails_the_settings_stay_and_no_data_are_migrated_with
     assert stopped == commands - 1, "only the removal of the former programs may fail"
 
 
+def test_an_empty_database_is_installed_over_without_a_backup(container: Path) -> None:
+    admin = container / "bin/admin"
+    admin.write_text(admin.read_text().replace("db) ", f"db) exit {control_plane.NO_DATA}; "))
+    upgrade(container)
+    assert (container / "running").exists()
+
+
 def test_data_of_programs_that_no_longer_start_are_backed_up_before_they_are_migrated(container: Path) -> None:
     (container / "broken").touch()
     upgrade(container)

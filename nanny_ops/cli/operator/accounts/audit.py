@@ -66,12 +66,12 @@ def verify(
     """Verify the hash chain in the local database; name the first altered entry and exit with 1."""
     # Imported here, since the control plane is not installed on clients.
     from nanny_ops.control.accounts.store import audit_store
-    from nanny_ops.control.app import open_database
+    from nanny_ops.control.admin import pairing
     from nanny_ops.control.settings_loader import load
 
     settings = load(os.environ, {})
     _require_database(settings.data_dir, bool(settings.database_url.get_secret_value()))
-    database = open_database(settings)
+    database = pairing.connect(settings)
     try:
         if not database.read_now(audit_store.has_table):
             raise SettingsError("This database has no audit log yet; run 'nanny-ops db upgrade'.")

@@ -12,15 +12,15 @@ from nanny_ops.client.call import segment
 from nanny_ops.control.accounts import second_factor, sessions, tokens, users
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.accounts.store import user_store
-from nanny_ops.control.admin import account, planes
-from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.admin import account
+from nanny_ops.control.app import open_prepared
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.losses import copies, forecast
 from nanny_ops.control.losses.describe import access
 from nanny_ops.control.losses.describe.context import Context
 from nanny_ops.control.settings_loader import load
-from nanny_ops.errors import NotFound, SettingsError, ValidationFailed
+from nanny_ops.errors import NotFound, ValidationFailed
 from nanny_ops.protocol.loss import Loss, LossRequest, SavedCopy
 from nanny_ops.protocol.text.clock import now
 from nanny_ops.protocol.token import TokenRequest
@@ -35,15 +35,9 @@ class LocalUsers:
     def __enter__(self) -> Self:
         """Open the database, migrated first."""
         self.settings = load(os.environ, {})
-        self._database = open_database(self.settings)
         previous = CALLER.set(_local_caller())
         try:
-            prepare(self._database)
-            # An entry that is signed with another key would break the audit log.
-            self._database.read_now(lambda tx: planes.check_secret(tx, self.settings, now()))
-        except SettingsError:
-            self._database.close()
-            raise
+            self._database = open_prepared(self.settings)
         finally:
             CALLER.reset(previous)
         return self

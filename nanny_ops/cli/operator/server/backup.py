@@ -16,15 +16,14 @@ from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, keep_databa
 from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.server.serve import bind
 from nanny_ops.cli.terminal import losses
-from nanny_ops.control.admin import backup, planes
-from nanny_ops.control.admin.backup import DATA, DATABASE, Kind, Manifest
-from nanny_ops.control.app import open_database
+from nanny_ops.control.admin import backup, pairing, planes, restore_notice
+from nanny_ops.control.admin.backup import DATA, DATABASE, HOME, Manifest
 from nanny_ops.control.db import schema, storage_fault
 from nanny_ops.control.db.copy import check_sqlite, copy_sqlite, is_sqlite_open, postgres_environ
 from nanny_ops.control.playbooks.folder import Folders
 from nanny_ops.control.playbooks.store import playbook_run_store
 from nanny_ops.control.settings import Settings
-from nanny_ops.errors import MachineError, SettingsError
+from nanny_ops.errors import DatabaseEmpty, MachineError, SettingsError
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text import clock
@@ -59,6 +58,12 @@ def make(installation: Installation, now: datetime) -> Made:
     """Write a backup, also while the control plane runs, and delete the oldest. Raises SettingsError, MachineError."""
     settings, as_service = installation.settings, installation.as_service
     is_shut_out = _is_shut_out(settings.backup_dir)
+    with as_service():
+        revision = pairing.require_database(settings)
+        if not revision:
+            raise DatabaseEmpty
+        if not is_shut_out:  # the service cannot read a key in /etc/credstore, and displaces none of root's backups
+            pairing.require_key(settings)
     directory = settings.data_dir / OWN_BACKUPS if is_shut_out else settings.backup_dir
     with suppress(PermissionError), as_service():  # the service looks there for the time of the last backup
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -76,21 +81,31 @@ def make(installation: Installation, now: datetime) -> Made:
         gap = f"The backup lacks the settings and the CA, since root cannot have a private file in {directory}."
         saved = saved_files.Collection(gaps=[gap])
     with _scratch(installation, ".making-", directory) as scratch, nullcontext() if is_private else as_service():
-        database, target = scratch / DATABASE[_kind(settings)], directory / backup.file_name(now)
+        database, target = scratch / DATABASE[pairing.kind_of(settings)], directory / backup.file_name(now)
         with as_service():
             _copy(settings, database)
-            revision = _revision(settings)
-            if revision and _kind(settings) == "sqlite":
+            if pairing.kind_of(settings) == "sqlite":
                 _require_whole(database)
-        manifest = Manifest(version=__version__, revision=revision, kind=_kind(settings), made_at=stamp(now))
+        manifest = Manifest(version=__version__, revision=revision, kind=pairing.kind_of(settings), made_at=stamp(now))
         backup.pack(target, manifest, database, settings.data_dir, machine_files=saved.files, as_service=as_service)
-        if not revision:
-            gap = "The database is empty, so this backup has no data, and no older one was deleted."
-            return Made(target, target.stat().st_size, [], [*saved.gaps, gap])
-        deleted = backup.surplus(directory, settings.backup_keep)
-        for old in deleted:
-            old.unlink(missing_ok=True)
-        return Made(target, target.stat().st_size, deleted, saved.gaps)
+        deleted, notes = _rotate(target, settings.backup_keep)
+        return Made(target, target.stat().st_size, deleted, [*saved.gaps, *notes])
+
+
+def _rotate(newest: Path, keep: int) -> tuple[list[Path], list[str]]:
+    """Delete the oldest backups; return them, and a sentence on those of another data directory, which stay.
+
+    A control plane that has lost its whole data directory starts as a new one, and only those backups have its data.
+    """
+    surplus = backup.surplus(newest.parent, keep)
+    own = backup.home_of(newest) if surplus else b""
+    foreign = [old for old in surplus if backup.home_of(old) not in (own, b"")]
+    deleted = [old for old in surplus if old not in foreign]
+    for old in deleted:
+        old.unlink(missing_ok=True)
+    if not foreign:
+        return deleted, []
+    return deleted, [f"Backups of another installation stay until you delete them: {', '.join(map(str, foreign))}"]
 
 
 def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Manifest, Plan]:
@@ -108,7 +123,8 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
         planned = restored_files.plan(installation, unpacked, force=force)
         with as_service():
             keys = _replaced_keys(settings.data_dir, tree / DATA)
-        lost = [*_replaced(settings, unpacked), *_replaced_files(planned, keys)] if force else []
+            notice = restore_notice.before_restore(settings, unpacked.made_at, clock.now())
+        lost = [*_replaced(settings, unpacked), *_ended(notice), *_replaced_files(planned, keys)] if force else []
         with losses.announced(lost), as_service():
             if unpacked.kind == "sqlite":
                 _restore_sqlite(settings.data_dir, tree / DATABASE["sqlite"], force=force)
@@ -117,8 +133,9 @@ def restore(installation: Installation, file: Path, *, force: bool) -> tuple[Man
             for key in keys:  # the replaced database and its agents need them
                 key.rename(make_room(key))
             _restore_data(settings.data_dir, tree / DATA)
-            if f"{DATA}playbooks/home" in unpacked.files:
+            if DATA + HOME in unpacked.files:
                 _keep_from_running(settings)
+            restore_notice.leave(settings.data_dir, notice)
     restored_files.carry_out(installation, planned)
     return unpacked, planned
 
@@ -132,7 +149,7 @@ def _require_stopped(installation: Installation) -> None:
         raise SettingsError(f"{error.message} {advice}") from error
     present = settings.data_dir / DATABASE["sqlite"]
     with installation.as_service():
-        if _kind(settings) == "sqlite" and is_sqlite_open(present):  # such as after "serve --port"
+        if pairing.kind_of(settings) == "sqlite" and is_sqlite_open(present):  # such as after "serve --port"
             raise SettingsError(f"Another program has {present} open. {advice}")
 
 
@@ -174,12 +191,17 @@ def _scratch(installation: Installation, prefix: str, parent: Path) -> Iterator[
 
 
 def _replaced(settings: Settings, manifest: Manifest) -> list[Loss]:
-    text = f"The database loses all that was recorded after {manifest.made_at}: orders, reports, holds and accounts."
+    text = f"The database loses all changes after {manifest.made_at}: orders, reports, holds, exclusions and accounts."
     if manifest.kind != "sqlite":
         return [Loss(code="database", text=text, final=True)]
     present = settings.data_dir / DATABASE["sqlite"]
     kept = f"It is kept as {present}{BEFORE}; an earlier file of that name gets a number."
     return [Loss(code="database", text=f"{text} {kept}", names=[str(present)])] if present.exists() else []
+
+
+def _ended(notice: restore_notice.Notice) -> list[Loss]:
+    names = [name for of_team in notice.ended.values() for name in of_team]
+    return [Loss(code="holds", text=restore_notice.sentence(names), names=names)] if names else []
 
 
 def _replaced_keys(data_dir: Path, tree: Path) -> list[Path]:
@@ -200,7 +222,7 @@ def _replaced_files(planned: Plan, keys: list[Path]) -> list[Loss]:
 
 def _keep_from_running(settings: Settings) -> None:
     """Mark the open playbook runs as started: they may have run since the backup, and no run starts twice."""
-    database, folders = open_database(settings), Folders(settings.data_dir / "playbooks")
+    database, folders = pairing.connect(settings), Folders(settings.data_dir / "playbooks")
     try:
         run_ids = database.read_now(playbook_run_store.open_ids)
         if run_ids and not database.sqlite:  # also those of other control planes, which have no such mark
@@ -212,12 +234,8 @@ def _keep_from_running(settings: Settings) -> None:
         folder.begin()
 
 
-def _kind(settings: Settings) -> Kind:
-    return "postgresql" if settings.database_url.get_secret_value() else "sqlite"
-
-
 def _copy(settings: Settings, target: Path) -> None:
-    if _kind(settings) == "sqlite":
+    if pairing.kind_of(settings) == "sqlite":
         copy_sqlite(settings.data_dir / DATABASE["sqlite"], target)
     else:
         _postgres(settings, ["pg_dump", "--format=custom", f"--file={target}"])
@@ -232,20 +250,12 @@ def _require_whole(copy: Path) -> None:
 
 
 def _fits(settings: Settings, manifest: Manifest, file: Path) -> None:
-    if manifest.kind != _kind(settings):
+    if manifest.kind != pairing.kind_of(settings):
         raise SettingsError(
-            f"{file} is of {manifest.kind}, and the settings name {_kind(settings)}; change database_url."
+            f"{file} is of {manifest.kind}, and the settings name {pairing.kind_of(settings)}; change database_url."
         )
     if manifest.revision and not schema.is_known_revision(manifest.revision):
         raise SettingsError(f"{file} was made by release {manifest.version}, which is newer; install that one first.")
-
-
-def _revision(settings: Settings) -> str:
-    database = open_database(settings)
-    try:
-        return schema.require_readable(database)
-    finally:
-        database.close()
 
 
 def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
@@ -260,7 +270,7 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
 
 
 def _restore_postgres(settings: Settings, dump: Path, *, force: bool) -> None:
-    if _revision(settings) and not force:
+    if pairing.revision(settings) and not force:
         raise SettingsError(
             "The database has tables already; --force replaces them and everything else that its user owns there."
         )
@@ -272,7 +282,7 @@ def _restore_postgres(settings: Settings, dump: Path, *, force: bool) -> None:
 
 
 def _require_alone(settings: Settings) -> None:
-    database = open_database(settings)
+    database = pairing.connect(settings)
     try:
         database.read_now(lambda tx: planes.require_all_down(tx, settings, clock.now()))
     finally:

@@ -2,6 +2,7 @@
 
 import json
 import os
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -13,13 +14,16 @@ from nanny_ops.cli.operator.server.recovery import installation, sign_in
 from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.support import credential, root_login, session, trusted_ca
 from nanny_ops.cli.operator.support.command_group import Noun
-from nanny_ops.cli.terminal import losses
+from nanny_ops.cli.terminal import exit_code, losses
 from nanny_ops.cli.terminal.table import AsJson
-from nanny_ops.control.admin import planes
-from nanny_ops.control.app import open_database, prepare
+from nanny_ops.control.admin import pairing
+from nanny_ops.control.admin.backup import DATABASE
+from nanny_ops.control.app import open_database, open_prepared, prepare
 from nanny_ops.control.db import schema
+from nanny_ops.control.db.copy import is_sqlite_open
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.settings_loader import load
+from nanny_ops.errors import DatabaseEmpty, SettingsError
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import now
 
@@ -39,13 +43,10 @@ def database() -> None:
 @app.command("upgrade")
 def upgrade() -> None:
     """Migrate the database to this release; safe to repeat."""
-    opened = open_database(load(os.environ, {}))
-    try:
-        before = schema.require_readable(opened)
-        prepare(opened)
+    settings = load(os.environ, {})
+    before = pairing.revision(settings)
+    with closing(open_prepared(settings)) as opened:
         after = schema.current(opened)
-    finally:
-        opened.close()
     typer.echo(
         f"The database is at revision {after}." if before == after else f"Upgraded from {before or 'empty'} to {after}."
     )
@@ -53,29 +54,36 @@ def upgrade() -> None:
 
 @app.command("accept-key")
 def accept_key() -> None:
-    """Let the control plane start with its secret key although PostgreSQL was used with another one.
+    """Let the control plane start with its secret key although the database was used with another one.
 
-    For a key that is lost or must be replaced. Everybody signs in again, and agents without a static token are
-    registered again.
+    For a key that is lost or must be replaced; a missing key is made. Everybody signs in again, and agents without a
+    static token are registered again.
     """
     settings = load(os.environ, {})
-    opened = open_database(settings)
-    try:
-        if opened.sqlite:
-            typer.echo("With SQLite the control plane starts with any secret key; nothing was changed.")
-            return
+    if not pairing.require_database(settings) or _has_own_key(settings):
+        typer.echo("The control plane starts with this secret key already; nothing was changed.")
+        return
+    if pairing.kind_of(settings) == "sqlite" and is_sqlite_open(settings.data_dir / DATABASE["sqlite"]):
+        raise SettingsError("The control plane runs with the earlier key. Stop it first: systemctl stop nanny-ops")
+    with losses.announced([OLD_KEY]), closing(open_database(settings)) as opened:
         prepare(opened)
-        with losses.announced([OLD_KEY]):
-            others = opened.write_now(lambda tx: planes.accept_secret(tx, settings, now()))
-    finally:
-        opened.close()
+        others = opened.write_now(lambda tx: pairing.accept_key(tx, settings, now()))
     typer.echo("The secret key is accepted." + (f" Give it also to {', '.join(others)}." if others else ""))
+
+
+def _has_own_key(settings: Settings) -> bool:
+    with closing(pairing.connect(settings)) as opened:
+        return opened.read_now(lambda tx: pairing.has_own_key(tx, settings))
 
 
 @app.command("backup")
 def backup(as_json: AsJson = False) -> None:
     """Back up all data to backup_dir and delete old backups; the control plane may keep running."""
-    made = copies.make(installation.find(os.environ), now())
+    try:
+        made = copies.make(installation.find(os.environ), now())
+    except DatabaseEmpty as error:
+        typer.echo(f"nanny-ops: No backup was made or deleted. {error.message}", err=True)
+        raise typer.Exit(exit_code.NO_DATA) from error
     for gap in made.gaps:
         typer.echo(gap, err=True)
     created, size, gone = made.file, made.size, made.deleted

@@ -75,9 +75,11 @@ def serve(
     sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
     with without_full_collections():
         # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
+        from nanny_ops.control.admin import pairing
         from nanny_ops.control.app import configure_logging, create_app
 
         configure_logging(settings)
+        pairing.require_both(settings)
         app = create_app(settings)
         loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     tune_interpreter()

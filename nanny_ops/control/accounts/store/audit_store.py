@@ -176,10 +176,15 @@ def has_table(tx: Tx) -> bool:
     return inspect(tx.connection).has_table(audit.name)
 
 
+def has_head(tx: Tx) -> bool:
+    """Check whether anything has been logged and signed."""
+    return tx.connection.execute(HEAD).first() is not None
+
+
 def is_signed_with_own_key(tx: Tx) -> bool:
-    """Check whether the head was signed with the key of this transaction, or there is none yet."""
+    """Check whether the head was signed with the key of this transaction."""
     head = tx.connection.execute(HEAD).first()
-    return head is None or hmac.compare_digest(head.signature, _sign(tx.seal, head.seq, head.hash))
+    return head is not None and hmac.compare_digest(head.signature, _sign(tx.seal, head.seq, head.hash))
 
 
 def has_hash(tx: Tx, hashed: str) -> bool:

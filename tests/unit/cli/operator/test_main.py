@@ -14,6 +14,7 @@ from typer.testing import CliRunner
 
 import nanny_ops
 from nanny_ops.cli.operator.main import ALIASES, EVERYDAY, NOUNS, advice, app, main
+from nanny_ops.control.db.storage_fault import AFTER_DAMAGE
 from nanny_ops.errors import LoginFailed, NotFound, Unauthorized, Unreachable
 from tests.support.processes import TIME_LIMIT
 
@@ -76,7 +77,7 @@ def test_a_folder_that_cannot_be_made_is_one_line(failure: Failure) -> None:
 
 def test_a_database_that_cannot_be_read_is_one_line(failure: Failure, tmp_path: Path) -> None:
     (tmp_path / "nanny-ops.db").write_text("no database\n" * 100)
-    message = "nanny-ops: The database cannot be read: file is not a database. Check data_dir and its database file.\n"
+    message = f"nanny-ops: The database is damaged: file is not a database. {AFTER_DAMAGE}\n"
     assert failure("db", "upgrade", NANNY_DATA_DIR=str(tmp_path)) == (1, message)
 
 

@@ -14,8 +14,7 @@ from nanny_ops.cli.operator.support import session, trusted_ca
 from nanny_ops.cli.operator.support.session import Credential
 from nanny_ops.control.accounts import root_session
 from nanny_ops.control.accounts.keyring import Keyring, load_secret
-from nanny_ops.control.admin import planes
-from nanny_ops.control.admin.backup import DATABASE
+from nanny_ops.control.admin import pairing
 from nanny_ops.control.app import open_database
 from nanny_ops.control.db.audit_actor import CALLER, Caller
 from nanny_ops.control.settings import Settings
@@ -32,8 +31,9 @@ def is_own_url(settings: Settings, url: str) -> bool:
 
 def renewed(settings: Settings, ended: Credential) -> Credential | None:
     """Return a new session; None if the ended one is of another control plane, or was ended on purpose."""
-    if not (settings.database_url.get_secret_value() or (settings.data_dir / DATABASE["sqlite"]).exists()):
+    if not pairing.revision(settings):
         return None
+    pairing.require_key(settings)  # an entry that is signed with another key would break the audit log
     keyring = Keyring(load_secret(settings.data_dir, settings.secret_key.get_secret_value()))
     # After a restore, the session is signed with a key that is gone.
     if not (keyring.has_signed_session(ended.refresh_token) or is_own_url(settings, ended.url)):
@@ -42,8 +42,6 @@ def renewed(settings: Settings, ended: Credential) -> Credential | None:
     former = root_session.Former(str(claims.get("sub", "")), str(claims.get("jti", "")), ended.email)
     database = open_database(settings)
     try:
-        # An entry that is signed with another key would break the audit log.
-        database.read_now(lambda tx: planes.check_secret(tx, settings, now()))
         new = database.write_now(lambda tx: root_session.begin(tx, keyring, former, now()))
     finally:
         database.close()

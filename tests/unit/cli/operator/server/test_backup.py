@@ -12,7 +12,14 @@ from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.accounts.user import app as people
 from nanny_ops.cli.operator.server.db import app
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.app import open_database
+from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.playbooks.folder import Folders
+from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
+from nanny_ops.installer.control_plane import NO_DATA
+from nanny_ops.protocol.text.clock import now
 from tests.unit.control.sqlite_store import with_store
 
 RUN = CliRunner()
@@ -90,8 +97,45 @@ def test_a_damaged_or_empty_database_displaces_no_backup(tmp_path: Path, kept: P
     assert "No backup was made or deleted" in str(db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").exception)
     assert list(good.parent.iterdir()) == [good]
     present.write_bytes(b"")
-    assert "The database is empty" in db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").stderr
-    assert good.exists()
+    assert db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").exit_code == NO_DATA
+    assert list(good.parent.iterdir()) == [good]
+
+
+def test_a_database_that_was_never_used_has_no_backup(tmp_path: Path) -> None:
+    assert db(tmp_path, "backup").exit_code == NO_DATA
+    assert not list(tmp_path.iterdir())
+
+
+def test_no_backup_is_made_without_the_key_until_a_new_one_is_accepted(tmp_path: Path, kept: Path) -> None:
+    assert "nothing was changed" in db(tmp_path, "accept-key").stdout
+    (tmp_path / "data/secret.key").unlink()
+    assert "secret.key is missing" in str(db(tmp_path, "backup").exception)
+    assert "is accepted" in db(tmp_path, "accept-key").stdout
+    assert db(tmp_path, "backup").exit_code == 0
+
+
+def test_backups_of_a_lost_data_directory_are_not_rotated(tmp_path: Path) -> None:
+    folders, old = Folders(with_store(tmp_path / "data") / "playbooks"), []
+    for year in (2020, 2021):
+        folders.forget_home()
+        assert folders.home
+        made = Path(db(tmp_path, "backup").stdout.split()[0])
+        old.append(made.rename(made.with_name(f"nanny-ops-{year}0101T000000Z.tar.gz")))
+    assert str(old[0]) in db(tmp_path, "backup", NANNY_BACKUP_KEEP="1").stderr
+    assert [file.exists() for file in old] == [True, False]
+
+
+def test_a_restore_names_a_newer_hold(tmp_path: Path, kept: Path) -> None:
+    hold = hold_store.HeldPackage("exception-1", team_store.DEFAULT, "group", "web", "nginx", "why", "somebody", now())
+    with closing(open_database(Settings(data_dir=tmp_path / "data"))) as database:
+        database.write_now(lambda tx: hold_store.add(tx, hold))
+    assert "the hold of nginx for the tag web" in db(tmp_path, "restore", "--force", str(kept)).stderr
+    assert "nginx" in (tmp_path / "data/restored.json").read_text()
+
+
+def test_a_full_disk_is_not_blamed_on_the_backup(tmp_path: Path, kept: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("shutil.copyfileobj", lambda source, _: Path("/dev/full").write_bytes(source.read()))
+    assert f"{tmp_path}/data has no room" in str(db(tmp_path, "restore", "--force", str(kept)).exception)
 
 
 def test_a_file_that_is_no_archive_is_refused_in_one_line(tmp_path: Path, kept: Path) -> None:

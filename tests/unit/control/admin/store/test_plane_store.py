@@ -12,7 +12,7 @@ import pytest
 from sqlalchemy import select, text
 
 from nanny_ops.control.accounts import audit
-from nanny_ops.control.admin import planes
+from nanny_ops.control.admin import pairing, planes
 from nanny_ops.control.admin.membership import Membership
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.db.database import Database
@@ -84,7 +84,7 @@ class Site:
 
     def accept(self, name: str, secret: str) -> list[str]:
         member = self.make(name, secret)
-        return member.database.write_now(lambda tx: planes.accept_secret(tx, member.settings, self.now))
+        return member.database.write_now(lambda tx: pairing.accept_key(tx, member.settings, self.now))
 
 
 @pytest.fixture
@@ -118,16 +118,19 @@ async def test_another_secret_key_is_refused_until_it_is_accepted(site: Site) ->
         await site.start("b")
 
 
-async def test_a_plane_that_is_alone_may_change_or_lose_its_secret_key(site: Site) -> None:
+async def test_a_plane_that_is_alone_keeps_its_signing_key_with_an_accepted_secret_key(site: Site) -> None:
     key_id = site.as_released("a")
     for secret in (OTHER_KEY, KEY, ""):
+        with pytest.raises(SettingsError, match="db restore"):
+            await site.start("a", secret)
+        site.accept("a", secret)
         assert (await site.start("a", secret)).key_id == key_id
         await site.stop()
 
 
 async def test_a_new_plane_does_not_impose_its_secret_on_the_database_of_an_earlier_release(site: Site) -> None:
     site.as_released("a")
-    with pytest.raises(SettingsError, match="has used this database so far"):
+    with pytest.raises(SettingsError, match="is not the key of this database"):
         await site.start("b", OTHER_KEY)
     site.accept("b", OTHER_KEY)
     await site.start("b", OTHER_KEY)

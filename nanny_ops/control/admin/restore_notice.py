@@ -1,0 +1,108 @@
+"""The holds and exclusions that a restore ends, and the one message about a restore.
+
+The notice waits in a file for the next start, since the restored database may not be migrated yet.
+"""
+
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+
+import msgspec
+import structlog
+
+from nanny_ops.control.accounts.store import team_store
+from nanny_ops.control.admin import pairing
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db import schema
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet.store import proxmox_store, selection_store
+from nanny_ops.control.guests import stored_exclusion
+from nanny_ops.control.installation import announcement
+from nanny_ops.control.installation.problem import Problem
+from nanny_ops.control.patching.store import hold_store
+from nanny_ops.control.patching.store.hold_store import HeldPackage
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import DatabaseUnreachable
+from nanny_ops.protocol.exclusion import TAG
+from nanny_ops.protocol.text.clock import parse_stamp
+
+log = structlog.get_logger()
+FILE = "restored.json"
+
+
+@dataclass(frozen=True)
+class Notice:
+    """The time of a backup, and the newer holds and exclusions by team, as far as the replaced database has told."""
+
+    made_at: str
+    ended: dict[str, list[str]]
+
+
+def before_restore(settings: Settings, made_at: str, now: datetime) -> Notice:
+    """Read the database that is about to be replaced; one that is lost, damaged or of another release names nothing."""
+    since = parse_stamp(made_at)
+    try:
+        if pairing.revision(settings) != schema.newest():
+            return Notice(made_at, {})
+        with closing(pairing.connect(settings)) as database:
+            ended = database.read_now(
+                lambda tx: {team: [*_newer(tx, team, since, now)] for team in team_store.every(tx)}
+            )
+    except DatabaseUnreachable:
+        return Notice(made_at, {})
+    return Notice(made_at, ended)
+
+
+def sentence(ended: list[str]) -> str:
+    """Return the sentence that names holds and exclusions."""
+    return f"Set these again, or the next run ignores them: {'; '.join(ended)}."
+
+
+def leave(data_dir: Path, notice: Notice) -> None:
+    """Keep a notice for the next start."""
+    (data_dir / FILE).write_bytes(msgspec.json.encode(notice))
+
+
+def announce(database: Database, data_dir: Path, now: datetime) -> None:
+    """Tell each team of a restore, if one has left its notice."""
+    file = data_dir / FILE
+    if not file.exists():
+        return
+    try:
+        notice = msgspec.json.decode(file.read_bytes(), type=Notice)
+    except (OSError, ValueError, msgspec.DecodeError) as error:  # no reason to stay down
+        log.warning("restore not announced", reason=str(error))
+    else:
+        database.write_now(lambda tx: _emit(tx, notice, now))
+    file.unlink()
+
+
+def _emit(tx: Tx, notice: Notice, now: datetime) -> None:
+    title = f"The control plane was restored to its backup of {parse_stamp(notice.made_at):%Y-%m-%d %H:%M} UTC"
+    for team_id in team_store.every(tx):
+        ended = notice.ended.get(team_id)
+        lost = "Later changes of holds, exclusions, schedules and accounts are lost."
+        cause = f"{lost} {sentence(ended) if ended else 'Repeat them before the next run.'}"
+        announcement.emit(tx, team_id, [Problem(code="restored", tone="warn", title=title, cause=cause)], now)
+
+
+def _newer(tx: Tx, team_id: str, since: datetime, now: datetime) -> Iterator[str]:
+    for guest in selection_store.maybe_excluded(tx, [team_id], TAG):
+        exclusion = stored_exclusion.in_effect(guest.exclusion, now)
+        if exclusion is not None and parse_stamp(exclusion.created_at) >= since:
+            yield f"the exclusion of {guest.name} ({guest.vmid})"
+    for hold in hold_store.active(tx, team_id, now):
+        if hold.created_at >= since:
+            yield f"the hold of {hold.package} for {_reach(tx, hold)}"
+
+
+def _reach(tx: Tx, hold: HeldPackage) -> str:
+    if hold.scope == "group":
+        return f"the tag {hold.object}"
+    if hold.scope == "guest" and (guest := proxmox_store.guest(tx, hold.object, [hold.team_id])):
+        return f"{guest.name} ({guest.vmid})"
+    if hold.scope == "host" and (agent := agent_store.find(tx, hold.object)):
+        return agent.hostname
+    return hold.object or "all hosts and guests"

@@ -1,0 +1,37 @@
+"""A restore names the holds and exclusions that it ends, and is announced once."""
+
+from datetime import datetime, timedelta
+from pathlib import Path
+
+from fastapi.testclient import TestClient
+
+from nanny_ops.control.admin import restore_notice
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import event_text
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.text.clock import stamp
+from tests.unit.control.batch_site import TEAM
+
+
+def test_newer_holds_and_exclusions_are_announced_once(fleet: TestClient, tmp_path: Path, now: datetime) -> None:
+    guest, settings = fleet.get("/api/proxmox/guests?vmid=100").json()["items"][0], Settings(data_dir=tmp_path)
+    fleet.put(f"/api/proxmox/guests/{guest['id']}/exclusion").raise_for_status()
+    hold = {"package": "vim", "reason": "why", "scope": "guest", "guest_id": guest["id"]}
+    fleet.post("/api/package-exceptions", json=hold).raise_for_status()
+    assert restore_notice.before_restore(settings, stamp(now + timedelta(seconds=1)), now).ended[TEAM] == []
+    restore_notice.leave(tmp_path, restore_notice.before_restore(settings, "2020-01-02T02:30:00Z", now))
+    database = fleet.app.state.control.database
+    for _ in range(2):
+        restore_notice.announce(database, tmp_path, now)
+    events = database.read_now(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(TEAM)))
+    (record,) = [event.payload["record"] for event in events if event.kind == fleet_events.OWN_PROBLEM]
+    text = database.read_now(lambda tx: event_text.describe(tx, TEAM, record))
+    assert "2020-01-02 02:30 UTC" in text.title
+    assert f"the exclusion of {guest['name']} (100); the hold of vim for {guest['name']} (100)." in text.lines[0]
+
+
+def test_a_notice_that_was_cut_off_does_not_stop_the_start(fleet: TestClient, tmp_path: Path, now: datetime) -> None:
+    (tmp_path / restore_notice.FILE).touch()
+    restore_notice.announce(fleet.app.state.control.database, tmp_path, now)
+    assert not (tmp_path / restore_notice.FILE).exists()
