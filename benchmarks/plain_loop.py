@@ -41,8 +41,8 @@ from nanny_ops.machine.targets.target import STANDARD_PATH
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.support.signed_repository import Signer, served
 
-#: The most CPU of a dry run, an apply and a check with nothing new, in that of the loop.
-DRY_RUN, APPLY, NOTHING_NEW = 1.2, 1.25, 0.3
+#: The most CPU of a dry run and of a check with nothing new, in that of the loop.
+DRY_RUN, NOTHING_NEW = 1.2, 0.3
 #: Packages from which an index has Debian's size, and seconds for one container.
 LARGE, LONG = 50_000, 600
 LOOP = f"export PATH={STANDARD_PATH} DEBIAN_FRONTEND=noninteractive; apt-get update && apt-get -y dist-upgrade"
@@ -206,12 +206,11 @@ def compare(node: Node) -> list[Figure]:
         ("loop", loop, None),
         ("dry run", dry_run, DRY_RUN),
         ("nothing new", again, NOTHING_NEW),
-        ("apply after a dry run", after, APPLY),
-        ("apply alone", alone, APPLY),
+        ("apply after a dry run", after, None),
+        ("apply alone", alone, None),
     ):
-        faster = loop.wall if most == APPLY and len(node.vmids) > 1 else None
         figures += [
-            Figure(f"{name}: wall", cost.wall, "s", faster),
+            Figure(f"{name}: wall", cost.wall, "s"),
             Figure(f"{name}: CPU", cost.cpu, "s"),
             Figure(f"{name}: CPU", cost.cpu / loop.cpu, "loops", most),
             Figure(f"{name}: apt", cost.apt, "runs each"),

@@ -40,7 +40,6 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_version.sh"
-. "${0%/*}/apt_reduced.sh"
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
@@ -93,12 +92,11 @@ dpkg=${dpkg%-query}
 eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferences/f status Dir::State::status/f \
     lists Dir::State::lists/d archives Dir::Cache::archives/d marks Dir::State::extended_states/f \
     source_list Dir::Etc::sourcelist/f source_parts Dir::Etc::sourceparts/d preference_parts Dir::Etc::preferencesparts/d \
-    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f \
-    source_cache Dir::Cache::srcpkgcache/f installs_suggests APT::Install-Suggests/b)"
+    keys Dir::Etc::trusted/f key_parts Dir::Etc::trustedparts/d binary_cache Dir::Cache::pkgcache/f)"
 [ -n "${native:=}" ] || fail 100 "apt-config does not report the architecture."
 : "${preferences:=/etc/apt/preferences}" "${lists:=/var/lib/apt/lists/}" "${archives:=/var/cache/apt/archives/}"
 : "${marks:=/dev/null}" "${source_list:=/dev/null}" "${source_parts:=/dev/null}" "${preference_parts:=/dev/null}"
-: "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}" "${source_cache:=}"
+: "${keys:=/dev/null}" "${key_parts:=/dev/null}" "${binary_cache:=}"
 : "${status:=/var/lib/dpkg/status}"
 database=${status%/*}
 system_lists=$lists
@@ -194,7 +192,7 @@ if [ ! -s "$work/plan" ]; then
     finish "$work/changed"
 fi
 
-# Naming a package marks it as manually installed; restore the mark of automatic ones.
+# Naming a package marks it as manually installed; restore the mark of automatic ones, and of apt's additions.
 automatic >"$work/auto-before"
 # If the script is stopped early, it still reports the changes so far.
 trap 'stopped=129' HUP
@@ -203,7 +201,7 @@ trap 'stopped=143' TERM
 carry_out
 record_archives "$work/planned"
 automatic >"$work/auto-after"
-lost=$(comm -23 "$work/auto-before" "$work/auto-after" | grep -F -x -f "$work/named")
+lost=$(sort -u "$work/auto-before" | comm -23 - "$work/auto-after" | grep -F -x -f "$work/named")
 # shellcheck disable=SC2086 # names hold no blanks
 [ -z "$lost" ] || apt-mark auto $lost >/dev/null
 

@@ -23,8 +23,7 @@ without_recovered() { # output of apt-get update
     }' "$1"
 }
 
-# False if apt-get failed; its output, with only the errors that remain, is in $work/update.
-refresh() { # options for apt-get
+refresh() { # false if apt-get failed; its output, with only the errors that remain, is in $work/update
     # A dry run may not need the binary cache, or have it already; else the first command that needs it builds it.
     ! $dry_run || set -- -o=pkgCacheFile::Generate=false
     while :; do
@@ -154,9 +153,7 @@ read_indexes() {
         mkdir "$work/releases"
         find "$system_lists" -maxdepth 1 -name '*Release' -exec cp -p {} "$work/releases" \; 2>/dev/null
     fi
-    # A run that gets along with reduced indexes needs no binary cache of the whole ones.
-    if refresh -o=pkgCacheFile::Generate=false; then code=0; fi
-    $dry_run || remove_binary_caches
+    if refresh; then code=0; fi
     # A misspelt component in a source is only a warning to apt-get, although nothing is read from it.
     sed -n 's/^W: \(Skipping acquire of configured file\)/\1/p' "$work/update" | sort -u | notes warning text
     if [ "$code" -eq 0 ] && ! grep -q -E '^(Err:|[EW]: Failed to fetch)' "$work/update"; then
@@ -174,13 +171,6 @@ read_indexes() {
         return
     fi
     continue_without
-}
-# apt-get removes them only in a refresh that builds new ones. It would take an old one for current if a new index has
-# the size and time of the last.
-remove_binary_caches() {
-    for file in "$binary_cache" "$source_cache"; do
-        [ ! -f "$file" ] || rm -f -- "$file"
-    done
 }
 continue_without() { # the repositories in $work/dead
     if ! $dry_run; then

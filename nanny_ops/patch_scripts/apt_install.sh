@@ -75,11 +75,12 @@ carry_out() {
     while :; do
         cat "$work/plan" >>"$work/planned"
         cat "$work/names" >>"$work/named"
+        sed -n 's/=.*//p' "$work/further" | tee -a "$work/auto-before" >>"$work/named"
         set --
         while read -r word; do set -- "$@" "$word"; done <"$work/command"
         # After dpkg, apt builds its binary cache again from that of the indexes, for a next command that is usually a
         # refresh and discards it. Without the latter's name apt leaves that to whoever needs it.
-        if [ "$round" -eq 0 ] && [ -n "$binary_cache" ]; then attempt -o=Dir::Cache::srcpkgcache= "$@"; else attempt "$@"; fi
+        if [ "$round" -eq 0 ] && [ -s "$binary_cache" ]; then attempt -o=Dir::Cache::srcpkgcache= "$@"; else attempt "$@"; fi
         round=$((round + 1))
         if [ "$code" -eq 0 ] || [ -n "$stopped" ] || [ "$round" -ge 10 ] || locked "$work/errors"; then return; fi
         {

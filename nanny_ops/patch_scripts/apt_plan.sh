@@ -49,12 +49,11 @@ hold_excluded() {
 simulate_all() {
     write_preferences
     hold_excluded
-    drop_reduced
     if $dist_upgrade; then upgrade=dist-upgrade; else upgrade='--with-new-pkgs upgrade'; fi
     if [ -s "$work/solution" ] && grep -q -e '-$' "$work/solution"; then upgrade=upgrade; fi # with new packages it allows no removal at all
     # Show here what -y would refuse; it is left out below. Nobody reads the planner's compressed log of a simulation.
     # shellcheck disable=SC2086 # options without blanks
-    remembered simulate_upgrade $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true \
+    remembered apt -s $held -o=APT::Get::allow-downgrades=true -o=APT::Get::allow-remove-essential=true \
         -o=Dir::Log::Planner= $upgrade >"$work/all" 2>"$work/errors"
 }
 
@@ -80,16 +79,15 @@ plan() {
     fi
     choose
     : >"$work/plan"
+    : >"$work/further"
+    : >"$work/simulation"
     if all_chosen; then # these versions are known to need nothing else, and apt-get may add nothing to them
-        $dry_run || [ -d "$work/reduced" ] || reduce_indexes 2>/dev/null || drop_reduced
         {
-            reduced_options
             echo --no-install-recommends
             compose --no-remove
         } >"$work/command"
         cp "$work/all" "$work/simulation"
     elif [ -s "$work/chosen" ] || [ -s "$work/solution" ]; then
-        drop_reduced # a part of the upgrades may need a new package
         # With --auto-remove, only packages that are no longer needed are removed.
         if $autoremove && ! $dist_upgrade; then simulate_words --no-remove; fi
         compose >"$work/command"
@@ -97,9 +95,9 @@ plan() {
     elif $autoremove; then
         echo autoremove >"$work/command"
         simulate_words
-    else
-        return 0
     fi
+    if wants_all; then add_further_steps; fi
+    [ -s "$work/simulation" ] || return 0
     if $dist_upgrade && ! may_remove; then
         dist_upgrade=false
         plan
@@ -116,6 +114,23 @@ plan() {
 all_chosen() {
     ! $autoremove && [ -s "$work/chosen" ] && [ ! -s "$work/solution" ] &&
         [ "$(wc -l <"$work/chosen")" -eq "$(wc -l <"$work/possible")" ]
+}
+# Whether the result must be that of apt's own upgrade. It cannot be if a downgrade or the upgrade of an unneeded package
+# is left out, since apt does not say which of its other steps serve only those.
+wants_all() {
+    ! $only_given && ! $security_only && [ ! -s "$work/solution" ] &&
+        [ "$(wc -l <"$work/chosen")" -eq "$(awk -F '\t' '$2 != "" && $3 != "" && $2 != $3' "$work/possible" | wc -l)" ]
+}
+# Name the steps of apt's own upgrade that the named upgrades do not bring along, such as a new Essential package.
+# Running that upgrade itself would ignore the holds of hold_excluded, and take unchecked versions after another refresh.
+add_further_steps() {
+    simulated "$work/simulation" | awk -F '\t' 'FILENAME != ARGV[2] { planned[$1, $3] = 1; next }
+        ($1, $3) in planned { next }
+        $2 == "" { print $1 "=" $3 }
+        $3 == "" { print $1 "-" }' - "$work/possible" >"$work/further"
+    [ -s "$work/further" ] || return 0
+    compose >"$work/command"
+    simulate_words
 }
 replan() {
     plan
@@ -177,7 +192,7 @@ refuse() { # sentence
 }
 # The apt-get command, one argument per line. Broken dependencies need their solution as further arguments.
 compose() { # --no-remove, or what the options say
-    [ -s "$work/solution" ] || echo --only-upgrade
+    [ -s "$work/solution" ] || [ -s "$work/further" ] || echo --only-upgrade
     if [ $# -gt 0 ]; then
         echo "$1"
     elif $autoremove; then
@@ -186,7 +201,7 @@ compose() { # --no-remove, or what the options say
         echo --no-remove
     fi
     echo install
-    cat "$work/chosen" "$work/solution"
+    cat "$work/chosen" "$work/further" "$work/solution"
 }
 simulate_words() { # an argument for compose; without it, the existing command
     if [ $# -gt 0 ]; then compose "$1" >"$work/command"; fi
@@ -201,8 +216,8 @@ simulate_words() { # an argument for compose; without it, the existing command
 add_knowledge() {
     awk -F '\t' '$2 == "" || $2 != $3' >"$work/steps"
     # shellcheck disable=SC2046 # names and versions hold no blanks
-    remembered query_indexes "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
-        >"$work/records" 2>/dev/null
+    remembered apt-cache -c "$work/apt.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$work/steps") \
+        </dev/null >"$work/records" 2>/dev/null
     { $dry_run || (cd "$archives" && stat -c '%n %s' -- *.deb); } >"$work/archived" 2>/dev/null
     : >"$work/unpacked"
     awk -F '\t' -v OFS='\t' -v classified="$has_security" -v native="$native" -v unpacked="$work/unpacked" "$awk_security"'

@@ -52,7 +52,7 @@ read_versions() {
         END { close_package() }' "$work/policy" | awk -F '\t' '$2 "" != $3 ""' >"$work/versions"
 }
 policy() { # packages; without any, the repositories
-    remembered query_indexes "$work/plain.conf" -o="$every_phase" policy "$@"
+    remembered apt-cache -c "$work/plain.conf" -o="$every_phase" policy "$@" </dev/null
 }
 every_phase=APT::Get::Always-Include-Phased-Updates=true
 

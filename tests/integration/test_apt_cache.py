@@ -105,28 +105,20 @@ def test_nothing_is_fetched_or_simulated_twice(guest: Guest) -> None:
 
     assert (guest.patch(), guest.simulations, guest.fetched) == ((0, ALL), 0, [])
     binary = [path.name for path in (guest.root.path / "var/cache/apt").glob("*.bin")]
-    assert binary == [], "the binary cache is left to whoever needs it next"
+    assert binary == ["srcpkgcache.bin"], "the binary cache is left to whoever needs it next"
     assert guest.root.run("apt-cache policy nanny-demo-web").stdout.count(b"http://127.0.0.1") == 1
     assert (guest.check(), guest.simulations, guest.fetched) == ([], 1, [])
 
 
-def test_a_large_index_is_reduced_and_downloads_are_still_verified(guest: Guest) -> None:
-    padding = "large" + f"\n {'x' * 99}" * 2000
-    guest.publish(*(Deb(f"unrelated{number}", "1", description=padding) for number in range(6)))
+def test_downloads_are_verified_after_a_kept_plan(guest: Guest) -> None:
     guest.root.run("apt-mark auto nanny-demo-lib")
     archive = next(guest.folder.glob("pool/main/nanny-demo-conf_*"))
     archive.write_bytes(archive.read_bytes()[::-1])
 
     assert guest.check() == ALL
-    assert not (guest.kept / "srcpkgcache.bin").exists(), "no command has read the whole index"
     assert guest.patch() == (4, without("conf"))
     assert "Hash Sum mismatch" in guest.root.said
-    asked = [call for call in guest.calls if {"install", "-s", "policy", "show"} & set(call.split())]
-    assert {"/reduced " in call for call in asked} == {True}
     assert b"nanny-demo-lib" in guest.root.run("apt-mark showauto").stdout
-    known = guest.root.run("apt-cache policy unrelated0 nanny-demo-lib").stdout
-    assert b"Candidate: 1\n" in known, "the system's apt still has the whole index"
-    assert b"Installed: 2.5-1\n" in known
 
 
 def test_cached_plan_is_invalidated_by_any_input_change(guest: Guest) -> None:

@@ -123,7 +123,7 @@ SHARDS = (
     ),
     Shard(
         "apt",
-        files=_tests("integration", "apt_cache", "apt_left", "apt_releases", "apt_versions"),
+        files=_tests("integration", "apt_cache", "apt_left", "apt_own_upgrade", "apt_releases", "apt_versions"),
         repeats=_tests("integration", "apt_faults", "apt_stops"),
         images=("debian-11-demo",),
     ),

@@ -237,7 +237,7 @@ def test_a_dry_run_lists_and_installs_nothing(apt):
         "repository": "Debian:12.5/stable",
         "size": 4711,
     }
-    assert names(done) == ["bash", "libc6", "libc6:i386", "openssl"]
+    assert names(done) == ["bash", "libc6", "libc6:i386", "openssl", "brand-new"]
     assert all(" -s " in f" {call} " for call in apt.installs)
 
 
@@ -345,7 +345,7 @@ def test_failed_upgrade_still_lists_the_changed_packages(apt):
 
 def test_automatic_packages_stay_automatic(debian):
     debian.run()
-    assert debian.get("marked") == "libc6\n"
+    assert debian.get("marked") == "brand-new\nlibc6\n"
 
 
 def test_no_holds_are_placed(debian):
@@ -462,7 +462,7 @@ def test_dead_repository_gives_partial_and_the_others_are_upgraded(apt):
     )
     apt.set("status-after", STATUS.replace("5.2-1", "5.2-2"))
     dry = apt.run("--dry-run")
-    assert (dry.exit_code, names(dry)) == (4, ["bash", "libc6", "libc6:i386", "openssl"])
+    assert (dry.exit_code, names(dry)) == (4, ["bash", "libc6", "libc6:i386", "openssl", "brand-new"])
     done = apt.run()
     assert (done.exit_code, names(done)) == (4, ["bash"])
     for one in (dry, done):
@@ -519,7 +519,7 @@ def test_security_flag_is_unknown_without_repository_metadata(debian):
     assert {one["name"]: one["security"] for one in listed(debian.run("--dry-run"))}["old"] is None
     (debian.state / "lists/x_InRelease").unlink()
     done = debian.run("--dry-run")
-    assert [one["security"] for one in listed(done)] == [None, True, True, True, None]
+    assert [one["security"] for one in listed(done)] == [None, True, True, True, None, None]
     done = debian.run("--dry-run", "--security-only")
     assert (done.exit_code, read(done.stdout).ended) == (4, "partial")
     assert b"cannot be identified" in done.stderr
@@ -532,7 +532,7 @@ def test_interrupted_dpkg_is_quarantined_unless_repair_is_given(apt):
     apt.set("upgrade", UPGRADE.replace("Inst openssl [3.0-1] (3.0-2", "Conf openssl (3.0-2"))
     apt.set("repaired", STATUS)
     dry = apt.run("--dry-run")
-    assert (dry.exit_code, read(dry.stdout).ended, len(names(dry))) == (6, "quarantined", 3)
+    assert (dry.exit_code, read(dry.stdout).ended, len(names(dry))) == (6, "quarantined", 4)
     done = apt.run()
     assert (done.exit_code, listed(done), read(done.stdout).ended) == (6, [], "quarantined")
     assert read(done.stdout).interrupted == Interrupted(what="openssl (half-configured)", repaired=False)
@@ -608,7 +608,7 @@ def test_a_host_needs_a_reboot_for_microcode_that_came_after_its_boot(debian, co
 def test_missing_apt_policy_output_gives_partial(debian):
     (debian.state / "policy").unlink()
     done = debian.run("--dry-run")
-    assert (done.exit_code, len(names(done))) == (4, 4)
+    assert (done.exit_code, len(names(done))) == (4, 5)
     assert b"security updates may be missed" in done.stderr
 
 

@@ -10,10 +10,7 @@ from tests.unit.patch_scripts.apt_parts import call
 
 pytestmark = pytest.mark.safeguard
 
-PARTS = (
-    *("versions", "apt_get", "apt_cause", "apt_index", "apt_cache"),
-    *("apt_state", "apt_version", "apt_reduced", "apt_plan"),
-)
+PARTS = ("versions", "apt_get", "apt_cause", "apt_index", "apt_cache", "apt_state", "apt_version", "apt_plan")
 #: The state that ``apt.sh`` sets up before it plans.
 SETUP = f"""
 folder=$work; . "{FOLDER}/common.sh"; trap - EXIT; work=$folder; cd "$work"
@@ -118,3 +115,33 @@ def test_no_essential_package_is_removed_even_if_apt_proposes_that(tmp_path: Pat
     """
     (refusal,) = on_system(tmp_path, {"old": "Essential: yes"}, {}, text)
     assert refusal.endswith("they would remove old")
+
+
+@pytest.mark.parametrize(
+    ("state", "plan"),
+    [
+        ("", ["install base", "upgrade curl"]),
+        ("autoremove=true", ["install base", "upgrade curl"]),
+        ("echo curl >exclude", ["install base"]),
+        ("sed -i 's/install ok/hold ok/' installed", ["install base"]),
+        ("echo base >exclude", ["upgrade curl"]),
+        ("only_given=true; echo curl >only", ["upgrade curl"]),
+        ("security_only=true", []),
+    ],
+)
+def test_a_new_essential_package_comes_if_all_updates_are_wanted(tmp_path: Path, state: str, plan: list[str]) -> None:
+    assert on_system(tmp_path, {"curl": ""}, {"curl": "", "base": "Essential: yes"}, f"{FULL}; {state}{PLAN}") == plan
+
+
+@pytest.mark.parametrize(
+    ("old", "state", "plan"),
+    [
+        ("old", "", ["install base", "remove old", "upgrade curl"]),
+        ("old", "view_lost=true", WITHOUT_REMOVAL),
+        ("old", "echo old >exclude", WITHOUT_REMOVAL),
+        ("proxmox-ve", "product=proxmox-ve", ["exit 100"]),
+    ],
+)
+def test_a_removal_for_a_new_essential_package_is_guarded(tmp_path: Path, old: str, state: str, plan: list) -> None:
+    offered = {"curl": "", "base": f"Essential: yes\nConflicts: {old}"}
+    assert on_system(tmp_path, {"curl": "", old: ""}, offered, f"{FULL}; {state}{PLAN}") == plan
