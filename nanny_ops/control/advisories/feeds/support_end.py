@@ -28,8 +28,8 @@ MAX_NAME = 64
 
 class _Release(msgspec.Struct):
     name: str
+    #: Includes Debian's free LTS; ``eoesFrom`` is the end of paid support.
     end: date | None = msgspec.field(name="eolFrom", default=None)
-    extended_end: date | None = msgspec.field(name="eoesFrom", default=None)
 
 
 class _Product(msgspec.Struct):
@@ -40,10 +40,8 @@ class _Product(msgspec.Struct):
 def _read(document: Document, content: Content) -> None:
     for product in document.items("result.item", _Product):
         for release in product.releases if product.name in SYSTEMS else ():
-            # Debian's extended support is its free LTS; that of the others is paid.
-            end = (release.extended_end if product.name == "debian" else None) or release.end
-            if end and len(release.name) <= MAX_NAME and release.name.isprintable():
-                content.ends[SYSTEMS[product.name], release.name] = end.isoformat()
+            if release.end and len(release.name) <= MAX_NAME and release.name.isprintable():
+                content.ends[SYSTEMS[product.name], release.name] = release.end.isoformat()
 
 
 FEED = Feed("end-of-life", "https://endoflife.date/api/v1/products/full", "end-of-life.json", 30 * MB, _read)

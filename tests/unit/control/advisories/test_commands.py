@@ -34,7 +34,7 @@ FEEDS = {
     "ubuntu-24.04": feeds.ubuntu({"openssh": {HOLE: ("1:9.6p1-3ubuntu13.3", "security")}}),
     "kev": feeds.kev(HOLE),
     "epss": feeds.epss({HOLE: 0.25}),
-    "end-of-life": feeds.ends({"debian": [{"name": "12", "eolFrom": "2026-06-10", "eoesFrom": "2029-01-31"}]}),
+    "end-of-life": feeds.ends({"debian": [{"name": "12", "eolFrom": "2029-01-31", "eoesFrom": "2033-06-30"}]}),
 }
 Run = Callable[[str], Result]
 

@@ -182,7 +182,7 @@ def test_a_release_whose_support_has_ended_or_that_has_no_feed_is_not_covered(si
     site.check("g100", package("curl", "1-1"))
     site.check("g101", package("curl", "1-1"), system="fedora 44")
     site.load(
-        "end-of-life", feeds.ends({"debian": [{"name": "12", "eolFrom": "2026-06-10", "eoesFrom": "2026-11-30"}]})
+        "end-of-life", feeds.ends({"debian": [{"name": "12", "eolFrom": "2026-11-30", "eoesFrom": "2033-06-30"}]})
     )
     assert [site.of(name)[0].coverage for name in ("g100", "g101", "g200")] == ["not_covered", "not_covered", "unknown"]
     assert "ended on 2026-11-30" in site.of("g100")[0].why
