@@ -17,9 +17,21 @@ FUNCTION = f"{TENSORZERO}function_name::"
 SIZE_FIELDS = ("max_completion_tokens", "max_tokens")
 
 
+class _Part(Struct):
+    type: str
+    text: str = ""
+
+
 class _Message(Struct, frozen=True):
-    content: str | None = None
+    #: Mistral's reasoning models send a list, with their thoughts in parts of another type.
+    content: str | list[_Part] | None = None
     refusal: str | None = None
+
+    @property
+    def text(self) -> str:
+        if isinstance(self.content, list):
+            return "".join(part.text for part in self.content if part.type == "text")
+        return self.content or ""
 
 
 class _Choice(Struct):
@@ -74,7 +86,7 @@ class OpenAiProvider:
         if not (self._is_vendor or declined):  # OpenAI refuses what is too long
             check_whole(self.model, prompt, usage.prompt_tokens or 0)
         return Completion(
-            choice.message.content or "",
+            choice.message.text,
             self.model,
             usage.prompt_tokens or 0,
             usage.completion_tokens or 0,

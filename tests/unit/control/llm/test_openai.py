@@ -81,3 +81,11 @@ async def test_a_key_that_gemini_refuses_is_sent_once_and_named() -> None:
         await OpenAiProvider("m", model.url, "hunter2").complete(PROMPT)
     assert raised.value.message.endswith('Please pass a valid API key". Check the API key.')
     assert len(model.requests) == 1
+
+
+async def test_the_text_parts_of_an_answer_are_joined_without_its_thoughts() -> None:
+    answer = b"""{"choices": [{"message": {"content": [
+        {"type": "thinking", "thinking": [{"type": "text", "text": "Perhaps the network?"}]},
+        {"type": "text", "text": "The disk "}, {"type": "text", "text": "is full."}]}}]}"""
+    with serve_model(answer) as model:
+        assert (await OpenAiProvider("m", model.url).complete(PROMPT)).text == "The disk is full."
