@@ -73,6 +73,8 @@ def test_a_unit_test_is_quick_unless_it_is_recorded_as_slow_or_needs_more(monkey
     assert is_quick("tests/unit/test_new.py::test_new[a::b]", ["parametrize"])
     assert not is_quick("tests/unit/moved/test_new.py::test_slow[1]", [])
     assert is_quick("tests/unit/test_new.py::test_slow[1]", ["safeguard"])
+    assert is_quick("tests/unit/test_new.py::test_slow[1]", ["safeguard", "process"])
+    assert not is_quick("tests/unit/test_new.py::test_new", ["process"])
     assert not is_quick("tests/unit/test_new.py::test_slow[postgres]", ["safeguard", "postgres"])
     assert not is_quick("tests/unit/test_new.py::test_new", ["postgres"])
     assert not is_quick("tests/e2e/test_new.py::test_new", [])

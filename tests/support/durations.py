@@ -60,8 +60,11 @@ def file_of(nodeid: str) -> str:
 
 
 def can_be_quick(nodeid: str, marks: Iterable[str]) -> bool:
-    """Return whether only its duration decides if a test is quick."""
-    return nodeid.startswith(UNITS) and NEVER_QUICK.isdisjoint(marks)
+    """Return whether only its duration decides if a test is quick; that of a safeguard may start programs."""
+    needs = set(marks)
+    if "safeguard" in needs:
+        needs.discard("process")
+    return nodeid.startswith(UNITS) and NEVER_QUICK.isdisjoint(needs)
 
 
 def read(table: Path = TABLE) -> Durations:

@@ -18,6 +18,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult, PruneJob, RollbackJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.jobs.rollback_job import RollbackRun
+from nanny_ops.machine.procedure import rollback
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.run import ProcessResult, run
@@ -118,6 +119,29 @@ def test_the_migration_of_an_open_database_with_any_name_prevents_it(media: Medi
         assert media.patch(lambda: connection.execute("alter table films add year")).outcome is Outcome.UNHEALTHY
     assert f"newer data outside the snapshot: {media.mount}/a/b/c/d/store." in media.told
     assert (media.node.rollbacks, len(media.guest.snapshots)) == (0, 1)
+
+
+def test_a_migration_while_the_rollback_waits_for_a_lock_prevents_it(media: Media) -> None:
+    media.database("app/library.db").close()
+    node, pace = media.node, media.node.pace
+
+    def sleep(seconds: float) -> None:
+        if seconds == rollback.PAUSE and media.guest.lock == "backup":
+            media.migrate()
+            node.pve.state.update(VMID, lock=None)
+        pace.sleep(seconds)
+
+    node.pace = replace(pace, sleep=sleep)
+    assert media.patch(lambda: node.pve.state.update(VMID, lock="backup")).outcome is Outcome.ROLLBACK_FAILED
+    assert "newer data outside the snapshot" in media.told
+    assert node.rollbacks == 0
+
+
+def test_a_file_that_cannot_be_reached_does_not_count_as_missing(media: Media) -> None:
+    (media.mount / "app").symlink_to("app")  # a loop stops root too, unlike a lack of rights
+    media.answers["find-state"] = ended(0, f"{media.mount}/app/library.db\n".encode())
+    assert media.patch().outcome is Outcome.UNHEALTHY
+    assert "could not be compared" in media.told
 
 
 def test_a_locked_file_is_state(media: Media) -> None:
