@@ -69,6 +69,8 @@ class VersionFile:
 
     name: Word
     version: Word
+    #: Whether ``/root/.NAME.pending`` says that the update to this version has not come to its end.
+    is_unfinished: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -106,6 +108,8 @@ class UpdaterResult:
     has_run: bool = False
     #: Whether an earlier patch has reported the same obstacle.
     is_repeated: bool = False
+    #: The breaking changes of which the updater has warned before it went on; it does so only once.
+    warning: Sentence = ""
 
     @property
     def needs_attention(self) -> bool:
@@ -131,6 +135,10 @@ class UpdaterResult:
         return f"{words}. {self.reason}" if self.reason else f"{words}."
 
     def describe(self, *, rolled_back: bool | None) -> str:
+        """Return a sentence on what happened, and the updater's warning."""
+        return f"{self.summary(rolled_back=rolled_back)} {self.warning}".rstrip()
+
+    def summary(self, *, rolled_back: bool | None) -> str:
         """Return a sentence on what happened."""
         if not self.why:
             return f"{self.headline()}: {'rolled back' if rolled_back else 'updated'}."

@@ -23,6 +23,7 @@ SENTENCES = {
     "not_rechecked": "Its services were not checked again before this report.",
     "applications": "Updated: {names}.",
     "applications_left": "{names}",
+    "breaking_changes": "{names}",
     "images": "New images: {names}.",
     # The same images with their versions, which is said in place of their bare names.
     "image_versions": "New images: {names}.",
@@ -56,6 +57,7 @@ _QUIET = WHY_NOT_UPDATED.keys() - TROUBLE - {"current", "only_packages"}
 _LASTING = frozenset(
     {"applications", "images", "image_versions", "release_notes", "restarted", "clients_restarted", "applied_changes"}
     | {"changed", "untested_installed", "major_version", "overwritten", "node_mismatch", "driver_update", "conffiles"}
+    | {"breaking_changes"}
 )
 _LEFT = {"tested_gone": "tested_gone", "untested": "untested_left", "newer_than_tested": "untested_left"}
 
@@ -84,10 +86,11 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
     named = {
         "applications": [item.headline() for item in report.updater_results if not item.why],
         "applications_left": [
-            item.describe(rolled_back=False)
+            item.summary(rolled_back=False)
             for item in report.updater_results
             if (item.why in _QUIET or item.is_repeated) and as_package(item.name) not in explained
         ],
+        "breaking_changes": [f"{item.name}: {item.warning}" for item in report.updater_results if item.warning],
         "images": _images(report, ""),
         "image_versions": sorted({item.headline() for item in new}) if any(item.change() for item in new) else [],
         "release_notes": sorted({item.link for item in new if item.link}),

@@ -192,4 +192,7 @@ def _of_community(found: ApplicationStatus, updater: Updater, answer: Answer | N
     for part in parts:
         if not is_same_version(installed.get(part.name, part.version), part.version):
             return replace(found, state="pending", newest=f"{part.name} {part.version}")
+    unfinished = {item.name for item in updater.version_files if item.is_unfinished}
+    if any(release.name in unfinished for release in answer.newest):
+        return replace(found, state="pending", reason="Its last update did not finish; the next one repeats it.")
     return replace(found, state="up_to_date")

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Literal
 
-from nanny_ops.protocol.updater import UNKNOWN_KIND, WHY_NOT_UPDATED
+from nanny_ops.protocol.updater import UNKNOWN_KIND, WHY_NOT_UPDATED, is_same_version
 
 #: ``with_packages``: it is a package, or its updater only upgrades packages. ``unknown``: only its updater could tell a
 #: newer version. ``unchecked``: its code host has not been asked.
@@ -60,7 +60,10 @@ class ApplicationStatus:
         """Return its name and version, and in brackets what is known of a newer one."""
         if not self.is_understood:
             return f"{self.label} (not understood)"
-        notes = [f"{self.newest} is out"] if self.state == "pending" else []
+        notes = []
+        if self.state == "pending":
+            is_unfinished = is_same_version(self.version, self.newest)
+            notes.append("its update did not finish" if is_unfinished else f"{self.newest} is out")
         if self.rolled_back:
             notes.append(f"{self.rolled_back} was rolled back")
         if self.obstacle:

@@ -131,10 +131,10 @@ def _with_versions(updater: Updater) -> str:
 
 
 def _applications_left(order: PatchOperation) -> list[str]:
-    """Return a line for each application that was not updated, unless the verdict names it."""
+    """Return a line for each application with a warning, or that was left without a word in the verdict."""
     report = order.report or PatchReport()
     if report.updater_results:
-        quiet = [item for item in report.updater_results if item.why and not item.needs_attention]
+        quiet = [item for item in report.updater_results if item.warning or (item.why and not item.needs_attention)]
         return [item.describe(rolled_back=False) for item in quiet]
     if order.verdict and order.verdict.reason("application_not_updated"):
         return []

@@ -55,6 +55,8 @@ class Evidence:
 
 def judge(evidence: Evidence) -> UpdaterRun:
     """Return the record of a run that has ended."""
+    warning, lines = transcript.split_warning(evidence.ended.lines)
+    evidence = replace(evidence, ended=replace(evidence.ended, lines=lines))
     move = _move(evidence.old, evidence.new)
     cause = _failure(evidence, has_moved=move is not None)
     if cause is None:
@@ -65,7 +67,9 @@ def judge(evidence: Evidence) -> UpdaterRun:
         cause = Cause("failed", cause.reason)
     old_version, version = move or (evidence.old.version, evidence.new.version)
     reason = f"{damage} {cause.reason}".strip()[:1024]
-    result = UpdaterResult(name=evidence.name, why=cause.why, reason=reason, has_run=True)
+    if transcript.is_blocked(lines):
+        reason, warning = f"{reason} {warning}".strip()[:1024], ""
+    result = UpdaterResult(name=evidence.name, why=cause.why, reason=reason, has_run=True, warning=warning)
     # After some refusals ``update`` goes on into its installer, which fails in a guest with a code of its own.
     has_declined = cause.why == "refused" or (evidence.ended.exit_code == 0 and cause.why in _BEFORE_ANY_CHANGE)
     is_idle = has_declined and not move and not packages and evidence.after is not None
@@ -90,8 +94,11 @@ def _move(old: Updater, new: Updater) -> tuple[str, str] | None:
     if old.package:  # its version files are those of drivers and tools
         return None
     earlier = {file.name: file.version for file in old.version_files}
+    unfinished = {file.name for file in old.version_files if file.is_unfinished}
     for file in new.version_files:
-        if file.name in earlier:
+        if file.name in unfinished and not file.is_unfinished:  # the file had the new version too early
+            has_moved = True
+        elif file.name in earlier:
             has_moved = not is_same_version(earlier[file.name], file.version)
         else:  # ``update`` moves a version from the older kind of file into one with another name
             has_moved = not any(is_same_version(file.version, version) for version in earlier.values())

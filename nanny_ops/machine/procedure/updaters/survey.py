@@ -107,6 +107,7 @@ def _of_community(command: str, unfit: str, rows: list[list[str]], known_as: str
     if not name:
         return {}
     files = community.version_files(name, [(row[1], row[2]) for row in rows if row[0] == "version" and len(row) == 3])
+    files = [replace(file, is_unfinished=["unfinished", f".{file.name}"] in rows) for file in files]
     updater = Updater(name=name, kind=COMMUNITY, version=community.version_of(name, files), version_files=files)
     for row in rows:
         if len(row) == 3 and row[0] == "installed":

@@ -27,7 +27,10 @@ list_community() {
         sed -E 's/(^| )#.*//; s/(TOKEN|PASS|SECRET|KEY)[A-Z_]*=[^ ]*//g' | awk '/=|[.]sh/ { printf "\t%.500s", $0 }'
     echo
     find "$root/opt/" -maxdepth 1 -type f -name '*_version.txt' -size -2 2>/dev/null | head -n 64 | list_versions
-    find "$root/root/" -maxdepth 1 -type f -name '.*' -size -2 2>/dev/null | head -n 128 | list_versions
+    find "$root/root/" -maxdepth 1 -type f -name '.*' ! -name '*.pending' -size -2 2>/dev/null | head -n 128 | list_versions
+    for marker in "$root/root"/.*.pending; do
+        [ ! -f "$marker" ] || row unfinished "$(basename "$marker" .pending)"
+    done
 }
 
 list_versions() { # the files are on stdin; only one that has a single word with a digit leaves the guest

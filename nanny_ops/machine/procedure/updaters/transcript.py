@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Sequence
+from textwrap import shorten
 from typing import NamedTuple
 
 from nanny_ops.protocol.logic.package_list import plain
@@ -24,6 +25,13 @@ _CURRENT = re.compile(
 )
 _PENDING = re.compile(r"(?<!no )(?<!currently no )\b(update|new version) available", re.IGNORECASE)
 _SUCCESS = re.compile(r"updated? success", re.IGNORECASE)
+#: The lines before and after the breaking changes of community-scripts, and the symbols that begin those between.
+_ADVISORY = re.compile(r"Breaking change advisory for ")
+_BLOCKED = "Update blocked by a breaking change"
+_AFTER_ADVISORY = re.compile(f"{_BLOCKED}|Review the pull request before relying")
+_MARKS = re.compile(r"^(?:[^!-~]|- )+")
+#: Characters that are quoted of the breaking changes, beside their links.
+MAX_ADVISORY = 500
 
 
 class Cause(NamedTuple):
@@ -47,6 +55,7 @@ _SIGNS = (
         r"^nanny-ops: a dialog|executing command read |/dev/tty: no such device|EOFError|[\[(]y(es)?/no?[\])]\W*$",
         "Run it once by hand in the guest.",
     ),
+    _Sign("refused", _BLOCKED, "Follow its steps, and run it once by hand in the guest."),
     _Sign("refused", r"under-provisioned", "Give the guest that many cores and that much memory."),
     _Sign("refused", r"storage (is )?(too|dangerously) low", "Free space in the guest, or enlarge its disk."),
     _Sign(
@@ -77,6 +86,30 @@ def lines_of(output: bytes) -> list[str]:
         if line and lines[-1:] != [line]:
             lines.append(line)
     return [plain(line) for line in lines]
+
+
+def split_warning(lines: Sequence[str]) -> tuple[str, list[str]]:
+    """Return a sentence on the announced breaking changes, and the other lines, which alone tell how the run went."""
+    start = next((place for place, line in enumerate(lines) if _ADVISORY.search(line)), len(lines))
+    end = next((place for place in range(start, len(lines)) if _AFTER_ADVISORY.search(lines[place])), None)
+    if end is None:
+        return "", list(lines)
+    details, links = [], []
+    for line in lines[start + 1 : end]:
+        words = masked_text(_MARKS.sub("", line))
+        if words.startswith("Review: "):
+            links.append(words.removeprefix("Review: "))
+        elif not words.startswith(("PR #", "Merged: ")):
+            details.append(words if words.endswith((".", ":")) else f"{words}.")
+    warning = f'Its updater warns of a breaking change: "{shorten(" ".join(details), MAX_ADVISORY)}"'
+    if links:
+        warning += f" See {' '.join(links)}"
+    return warning[:1024], [*lines[:start], *lines[end:]]
+
+
+def is_blocked(lines: Sequence[str]) -> bool:
+    """Return whether a breaking change has stopped the updater."""
+    return any(_BLOCKED in line for line in lines)
 
 
 def errors(lines: Sequence[str]) -> list[str]:

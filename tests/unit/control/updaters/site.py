@@ -44,6 +44,8 @@ class Site:
         self.trouble = ""
         #: Whether that trouble leaves the guest broken.
         self.breaks_off = False
+        #: Whether the update to the version in ``runs`` has stopped halfway.
+        self.is_unfinished = False
         #: The guests whose updater was started.
         self.started: list[str] = []
         self.settings = Settings(application_checks="on")
@@ -56,7 +58,7 @@ class Site:
         if record.updaters is not None and name in self.runs:
             if record.run_updaters and job.kind == "apply":
                 report, outcome = self._update(job, record)
-            files = [VersionFile(name="notes", version=self.runs[name])]
+            files = [VersionFile(name="notes", version=self.runs[name], is_unfinished=self.is_unfinished)]
             listed = [Updater(name="notes", kind=COMMUNITY, version=self.runs[name], version_files=files)]
             report = replace(report, updaters=None if report.rolled_back else listed)
         success = outcome != "rolled_back"

@@ -328,3 +328,12 @@ def test_a_failure_is_told_again_if_no_release_would_bring_it_up(why: str, newes
     report = PatchReport(updaters=[listed], updater_results=[result])
     status = application_status.remember(Upkeep("home", "lxc:100", TEAM), report, EPOCH)
     assert bool(updater.plan_of(status, EPOCH).told) is is_quiet
+
+
+def test_a_half_done_update_to_the_newest_version_is_pending(site: Site) -> None:
+    site.runs["db"], site.is_unfinished = site.newest, True
+    site.check()
+    assert site.upkeep()["db"].state == "pending"
+    assert site.upkeep()["db"].applications[0].describe() == "notes 1.1 (its update did not finish)"
+    site.patch()
+    assert site.started == ["db"]

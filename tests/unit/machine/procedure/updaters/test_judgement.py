@@ -2,11 +2,12 @@
 
 import pytest
 
+from nanny_ops.control.reports import notes
 from nanny_ops.machine.procedure.health import updater_suspects
 from nanny_ops.machine.procedure.job_facts import UpdaterRun
 from nanny_ops.machine.procedure.updaters import community, holds, judgement, survey, transcript
 from nanny_ops.machine.procedure.updaters.launch import Ended
-from nanny_ops.protocol.patch_report import RemainingPackage, Suspect
+from nanny_ops.protocol.patch_report import PatchReport, RemainingPackage, Suspect
 
 RAW = "https://raw.githubusercontent.com/community-scripts/ProxmoxVE"
 UPDATE = f"update\t\tcurl {RAW}/main/ct/wiki.sh\n"
@@ -87,6 +88,7 @@ def test_only_files_that_look_like_a_version_leave_the_node() -> None:
         (OLD, NEW, " ✖️ while executing command uv sync\nerror: Failed to fetch", 2, "download_failed", True),
         (f"{UPDATE}entry\t/opt/w/v1/\n", UPDATE, "W: Failed to fetch\n ✔️ Updated successfully", 0, "unproven", False),
         (OLD, OLD, "curl: (22) error: 404\n ✔️ Updated successfully", 0, "download_failed", False),
+        (OLD, f"{NEW}unfinished\t.wiki\n", " ✖️ The build has failed", 1, "failed", True),
         (UPDATE, NEW, " ✔️ Done", 0, "", False),
         (UPDATE, UPDATE, " ✔️ Done", 0, "unproven", False),
         (OLD, f"{NEW}package\tnodejs\t24\tunpacked\n", " ✔️ Done", 0, "failed", True),
@@ -144,3 +146,36 @@ def test_an_application_is_the_first_suspect_unless_a_package_has_better_evidenc
     found = updater_suspects.ranked([application], [package], [unit], is_service_down=is_service_down)
     assert found[0].name == first
     assert len(found) == 2
+
+
+#: In the form of ``check_breaking_change_guard`` of community-scripts.
+ADVISORY = """\
+  💡   Breaking change advisory for Wiki — 1 active:
+  💡     • The rate limit has a new setting [high]
+  💡         PR #7: Wiki 1.1
+  💡         Review: https://example.org/pull/7
+  💡         Merged: 2026-11-02
+  💡         Before updating:
+  💡           - Copy /opt/wiki/.env
+"""
+WARNING = (
+    'Its updater warns of a breaking change: "The rate limit has a new setting [high]. '
+    'Before updating: Copy /opt/wiki/.env." See https://example.org/pull/7'
+)
+
+
+@pytest.mark.parametrize(("after", "why"), [(NEW, ""), (OLD, "same_version")])
+def test_the_report_quotes_a_breaking_change_once(after: str, why: str) -> None:
+    output = f"{ADVISORY}  💡   Review the pull request before relying on this update.\n ✔️ Updated successfully"
+    result = judged(OLD, after, output).result
+    assert result.why == why
+    assert result.describe(rolled_back=False).endswith(WARNING)
+    facts = notes.of(PatchReport(updater_results=[result]), rebooted=False, rechecked=None)
+    assert " ".join(notes.sentences(facts)).count(WARNING) == 1
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_a_blocked_update_has_the_steps_and_the_link_in_its_reason(code: int) -> None:
+    result = judged(OLD, OLD, f"{ADVISORY} ✖️ Update blocked by a breaking change.", code).result
+    assert result.why == "refused"
+    assert result.reason.endswith(WARNING)

@@ -141,3 +141,12 @@ def test_the_same_refusal_needs_attention_once(tmp_path: Path) -> None:
 def test_a_file_with_neither_interpreter_nor_executable_bit_is_reported(night: Night) -> None:
     night.write("etc/nanny-ops/update.d/pihole", "pihole -up\n").chmod(0o644)
     assert whys(night.run()[1]) == {"pihole": "unfit"}
+
+
+@pytest.mark.parametrize("marker", ["", "1.0"])
+def test_finishing_a_half_done_update_counts_as_an_update(night: Night, marker: str) -> None:
+    night.write("root/.wiki", "1.1\n")
+    night.write("root/.wiki.pending", marker)
+    update(night, "wiki", "rm root/.wiki.pending; echo Done")
+    _, report = night.run()
+    assert [one.describe(rolled_back=None) for one in report.updater_results] == ["wiki 1.1: updated."]
