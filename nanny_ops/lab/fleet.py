@@ -4,7 +4,7 @@ import random
 from dataclasses import dataclass
 
 from nanny_ops.errors import SettingsError
-from nanny_ops.lab.pve.shape.node import VERSIONS
+from nanny_ops.lab.pve.release import VERSIONS
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.node import GIB, Node
@@ -41,7 +41,7 @@ class LabPlan:
                 f"Of {counted(self.guests, 'guest')} {containers_of(self.guests)} are containers, not {self.real}."
             )
         if self.version not in VERSIONS:
-            raise SettingsError(f"Proxmox VE {self.version} is unknown here; say {' or '.join(VERSIONS)}.")
+            raise SettingsError(f"Proxmox VE {self.version} is unknown here; choose one of {', '.join(VERSIONS)}.")
 
 
 def containers_of(guests: int) -> int:

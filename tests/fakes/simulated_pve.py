@@ -42,7 +42,7 @@ class SimulatedPve:
 
     factor = 1.0
 
-    def __init__(self, directory: Path, release: str = "9.2") -> None:
+    def __init__(self, directory: Path, release: str = "9.3") -> None:
         self.directory, self.time = directory, NOW
         nodes = {name: Node(name, number, f"192.0.2.{number}") for number, name in enumerate(NODES, 1)}
         self.state = Cluster("rig", release, nodes, Figures(lambda: self.time), Memory())

@@ -102,7 +102,7 @@ def add_guest(lab: Lab, vmid: int, socket: str) -> ReleaseGuest:
 def release_lab(directory: Path, *sockets: str) -> Iterator[list[ReleaseGuest]]:
     """Open a lab of one node with a guest for each socket; the agent's token may change them."""
     need_real_containers()
-    plan = LabPlan(nodes=1, guests=(len(sockets) + 1) * 3 // 2 + 1, real=len(sockets), version="9.2")
+    plan = LabPlan(nodes=1, guests=(len(sockets) + 1) * 3 // 2 + 1, real=len(sockets), version="9.3")
     with Lab(plan, directory, refusal_delay=0, pace=0.02, whole=False) as lab:
         lab.access.grants.append(Grant("/", "nanny@pve", "PVEVMAdmin"))
         lab.access.grants.append(Grant("/storage", "nanny@pve", "PVEDatastoreAdmin"))

@@ -62,8 +62,11 @@ def _feeds() -> dict[str, str]:
         "nanny-demo-tls": {OTHER: vuln("3.0.1-1+deb12u1", "medium")},
     }
     # The demo's systems stay supported on whichever day it is run.
-    systems = (("debian", "12"), ("proxmox-ve", "8"))
-    ends = [{"name": name, "releases": [{"name": release, "eolFrom": "2099-01-01"}]} for name, release in systems]
+    systems = {"debian": ("12", "13"), "proxmox-ve": ("9",)}
+    ends = [
+        {"name": name, "releases": [{"name": release, "eolFrom": "2099-01-01"} for release in releases]}
+        for name, releases in systems.items()
+    ]
     return {
         "debian": json.dumps(tracker),
         "kev": json.dumps({"vulnerabilities": [{"cveID": CVE}]}),

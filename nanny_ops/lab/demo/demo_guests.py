@@ -9,6 +9,7 @@ from nanny_ops.lab.guests import lxc
 from nanny_ops.lab.images.apt_repository import MOUNTED_AT
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.release import NEWEST
 from nanny_ops.machine.run import run
 
 #: web1 has the notes, db1 has the shop, and mail1 is patched; these three are real where that is possible.
@@ -19,7 +20,7 @@ CACHE = 104
 
 def make_lab(home: Path, guests: int = 6) -> Lab:
     """Return the lab, not yet open."""
-    return Lab(LabPlan(nodes=3, guests=guests, real=0 if lxc.missing() else 3), home, whole=False)
+    return Lab(LabPlan(nodes=3, guests=guests, real=0 if lxc.missing() else 3, version=NEWEST), home, whole=False)
 
 
 def pct_of(lab: Lab, vmid: int) -> Path:

@@ -16,10 +16,11 @@ from nanny_ops.lab.demo.node import agents
 from nanny_ops.lab.demo.node.simulated_node import SimulatedNode
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
+from nanny_ops.lab.pve.release import NEWEST
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.cluster import Ceph
 
-PLAN = LabPlan(nodes=3, guests=6, real=0)
+PLAN = LabPlan(nodes=3, guests=6, real=0, version=NEWEST)
 POLICY = 'operations = ["patch", "reboot", "drain"]\n'
 #: Of the control plane: the guests of this cluster cannot be checked for updates.
 SETTINGS = {"NANNY_SURVEY_HOURS": "0"}

@@ -6,6 +6,7 @@ from typing import Any
 from urllib.parse import parse_qsl
 
 from nanny_ops.lab.pve.refusal import Unreadable
+from nanny_ops.lab.pve.release import recorded
 from nanny_ops.lab.pve.schema.parameter import Value
 
 FORM = "application/x-www-form-urlencoded"
@@ -20,9 +21,8 @@ def parameters(query: str, content_type: str, body: bytes, release: str) -> dict
         return values
     kind = content_type.partition(";")[0].strip()
     if kind == "application/json":
-        return values | _json(
-            body.decode("utf-8", "replace"), f"/usr/share/perl5/PVE/APIServer/AnyEvent.pm line {_LINES[release]}."
-        )
+        where = f"/usr/share/perl5/PVE/APIServer/AnyEvent.pm line {_LINES[recorded(release)]}."
+        return values | _json(body.decode("utf-8", "replace"), where)
     if kind in {FORM, ""}:
         return values | _pairs(body.decode("utf-8", "replace"))
     text = f"upload 'Content-Type '{kind}' not implemented"

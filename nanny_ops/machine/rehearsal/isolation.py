@@ -13,7 +13,7 @@ Conf = Mapping[str, Any]
 _HARMLESS = re.compile(
     r"arch|cmode|console|cores|cpulimit|cpuunits|debug|description|digest|entrypoint|env|features|hostname|lock|memory"
     r"|nameserver|onboot|ostype|parent|protection|searchdomain|snaptime|startup|swap|tags|timezone|tty|unprivileged"
-    r"|unused\d+|net\d+|rootfs|mp\d+"
+    r"|meta|unused\d+|net\d+|rootfs|mp\d+"
 )
 _DISK, _NET = re.compile(r"rootfs|mp\d+"), re.compile(r"net\d+")
 _VOLUME = re.compile(r"[A-Za-z][A-Za-z0-9._-]*:")

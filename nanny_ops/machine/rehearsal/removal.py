@@ -128,7 +128,7 @@ class _Removal:
         if found is None:
             return
         guest, conf, pool = found
-        is_empty = conf.keys() <= {"lock", "digest"}
+        is_empty = conf.keys() <= {"lock", "digest", "meta"}
         if is_empty and self.clone.destroying and conf.get("lock") in (None, "destroyed"):
             self._destroy_as_root(guest, conf)
         elif is_empty and conf.get("lock") == "create":

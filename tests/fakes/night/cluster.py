@@ -34,7 +34,7 @@ from tests.fakes.night.shell import Shell
 from tests.fakes.night.stage import Stage
 from tests.unit.lab.pve.pretended import ADMIN, rights
 
-RELEASE = "9.2"
+RELEASE = "9.3"
 #: Seconds for which the guests have run when the play begins.
 UPTIME = 86_400
 BACKUPS = "nas"

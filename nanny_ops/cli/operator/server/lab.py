@@ -33,7 +33,7 @@ class _Interrupted(BaseException):
 def up(
     nodes: int = typer.Option(3, help="Number of nodes."),
     guests: int = typer.Option(12, help="Number of guests; two thirds are containers."),
-    version: str = typer.Option("8.4", help="Version of Proxmox VE: 8.4 or 9.2."),
+    version: str = typer.Option("8.4", help="Version of Proxmox VE: 8.4, 9.2 or 9.3."),
     seed: int = typer.Option(1, rich_help_panel=TEST_PANEL, help="The same seed gives the same cluster."),
     real_containers: int = typer.Option(-1, help="Number of real containers; by default 2 with LXC and root, else 0."),
     fault: list[str] = typer.Option(

@@ -29,11 +29,11 @@ from nanny_ops.protocol.patch_report import PatchReport, System
 from nanny_ops.protocol.text import clock
 
 UPDATES = [
-    PackageChange(name="proxmox-kernel-6.8", old_version="6.8.12-9", version="6.8.12-11", security=False),
-    PackageChange(name="pve-manager", old_version="8.4.0", version="8.4.1", security=False),
-    PackageChange(name="libssl3", old_version="3.0.15-1~deb12u1", version="3.0.17-1~deb12u3", security=True),
+    PackageChange(name="proxmox-kernel-7.0", old_version="7.0.14-29", version="7.0.14-30", security=False),
+    PackageChange(name="pve-manager", old_version="9.3.0", version="9.3.1", security=False),
+    PackageChange(name="libssl3t64", old_version="3.5.1-1", version="3.5.1-1+deb13u1", security=True),
 ]
-SYSTEM = System(id="debian", version="12", name="Debian GNU/Linux 12")
+SYSTEM = System(id="debian", version="13", name="Debian GNU/Linux 13")
 ONLY_NODES = "This demo simulates the maintenance of nodes only; './run demo' patches guests."
 NOT_SIMULATED = "The demo's nodes are simulated: they can only be checked, patched, drained and rebooted."
 GIB = 2**30

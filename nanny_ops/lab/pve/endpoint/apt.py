@@ -6,7 +6,7 @@ from typing import Any
 from nanny_ops.lab.pve.api import Api, Route, Row
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import Refusal
-from nanny_ops.lab.pve.shape.node import VERSIONS
+from nanny_ops.lab.pve.release import VERSIONS
 from nanny_ops.lab.pve.state import software
 from nanny_ops.lab.pve.state.software import Package, Update
 from nanny_ops.lab.pve.state.task import Worker

@@ -16,6 +16,7 @@ from nanny_ops.lab.pve.endpoint import power
 from nanny_ops.lab.pve.endpoint.creation import find_pool, need_storage, need_unused
 from nanny_ops.lab.pve.endpoint.guest import find_guest
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.release import recorded
 from nanny_ops.lab.pve.shape.storage import usage
 from nanny_ops.lab.pve.state import identity, setting, snapshot, storage
 from nanny_ops.lab.pve.state.cluster import Pool
@@ -45,7 +46,7 @@ def clone(api: Api, call: Call) -> Any:
             raise Refusal(500, "parameter 'storage' not allowed for linked clones")
         old = snapshot.existing(source, name) if name else source.conf
         if full and reading.running and source.kind == "lxc" and not name:
-            raise Refusal(500, _RUNNING[api.cluster.release])
+            raise Refusal(500, _RUNNING[recorded(api.cluster.release)])
         for volume in volumes_of(old):
             _check_volume(api, call, source, volume, full=full)
         fresh = Guest(call.number("newid"), source.kind, target, _settings(api, call, source, old), real=source.real)

@@ -38,6 +38,8 @@ def create(api: Api, call: Call) -> Any:
     disk = f"{storage}:{call.vmid}/vm-{call.vmid}-disk-0.raw,size={size or 4}G"
     given = _given(api, call)
     base: Conf = {"arch": "amd64", "ostype": "debian", "memory": 512, "swap": 512, "hostname": f"CT{call.vmid}"}
+    if api.cluster.keeps_uids(call.node):
+        base["meta"] = f"ctime={int(api.clock())}"
     guest = Guest(call.vmid, "lxc", call.node, base | given | {"rootfs": disk}, created_at=api.clock())
     return power.begin(api, call, "create", partial(_create, api, call, guest, pool))
 

@@ -26,8 +26,11 @@ def begin(api: Api, call: Call, given: Conf, pool: Pool | None) -> str:
     def work(worker: Worker) -> None:
         conf = _restored(api, call, old) | given | {"lock": "create"}
         guest = Guest(call.vmid, call.kind, call.node, conf, created_at=api.clock())
+        backup_uid = identity.uid_in(conf)
         with api.lock:
             if old is not None:
+                _check_same_guest(call, old, backup_uid)
+                guest.uid = old.uid
                 api.cluster.destroy(old.vmid)
             api.cluster.create(guest)
         try:
@@ -36,6 +39,8 @@ def begin(api: Api, call: Call, given: Conf, pool: Pool | None) -> str:
         except BaseException:
             api.cluster.forget(guest.vmid)
             raise
+        if not (old and old.uid) and not call.flag("unique"):
+            _adopt(api, guest, backup_uid)
         api.cluster.update(guest.vmid, lock=None)
         if pool is not None:
             pool.vmids.add(guest.vmid)
@@ -43,6 +48,18 @@ def begin(api: Api, call: Call, given: Conf, pool: Pool | None) -> str:
             power.start_now(api, guest, worker)
 
     return power.begin(api, call, "restore", work)
+
+
+def _check_same_guest(call: Call, old: Guest, backup_uid: str) -> None:
+    """Raise Refusal for the backup of another guest; the lab lacks the parameter that allows it."""
+    if old.uid and backup_uid and old.uid != backup_uid:
+        raise _refusal(call, f"backup belongs to another guest: its uid '{backup_uid}' differs from uid '{old.uid}'")
+
+
+def _adopt(api: Api, guest: Guest, backup_uid: str) -> None:
+    """Give a guest the identity in its backup, unless another guest of the cluster has that."""
+    if backup_uid and all(other.uid != backup_uid for other in api.cluster.list_guests()):
+        guest.uid = backup_uid
 
 
 def _refusal(call: Call, why: str) -> Refusal:

@@ -6,6 +6,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from nanny_ops.lab.pve.release import recorded
+
 Json = dict[str, Any]
 FILE = Path(__file__).with_name("table.json")
 
@@ -42,13 +44,13 @@ class Table:
     """The calls of one release; paths are looked up part by part, fixed parts before variable ones."""
 
     def __init__(self, release: str) -> None:
-        """Read the calls of ``release``, ``8.4`` or ``9.2``."""
+        """Read the calls of a release."""
         data = _data()
         self.calls: dict[str, Described] = {}
         #: The schema has no entry for the top itself.
         top = Described("GET", "/", {}, {"user": "all"}, "", protected=False, returns="array", link="subdir")
         self._root: Json = {" GET": top}
-        for name, call in data["methods"][release].items():
+        for name, call in data["methods"][recorded(release)].items():
             method, path = name.split(" ", 1)
             described = _described(data, method, path, call)
             self.calls[name] = described

@@ -2,10 +2,11 @@
 
 from typing import Any
 
+from nanny_ops.lab.pve.release import VERSIONS
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.node import Node
 
-VERSIONS = {"8.4": ("8.4.21", "2606ac850d46da29"), "9.2": ("9.2.11", "14a22df35955d97d")}
+_KERNELS = {"8.4": "6.8.12-15-pve", "9.2": "6.17.2-1-pve", "9.3": "7.0.14-30-pve"}
 
 Row = dict[str, Any]
 
@@ -49,7 +50,7 @@ def node_status(node: Node, release: str, now: float) -> Row:
     number, repoid = VERSIONS[release]
     memory = {"total": node.memory, "used": node.memory_used, "free": node.memory - node.memory_used}
     disk = {"total": node.disk, "used": node.disk_used, "free": node.disk - node.disk_used}
-    kernel = "6.8.12-15-pve" if release == "8.4" else "6.17.2-1-pve"
+    kernel = _KERNELS[release]
     kind = {} if release == "8.4" else {"vendor": "AuthenticAMD", "family": "25"}
     cpu = {"cpus": node.cpus, "cores": node.cpus, "sockets": 1, "model": "AMD EPYC", "mhz": "2596.130", "hvm": ""}
     return {

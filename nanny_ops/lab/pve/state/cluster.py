@@ -6,6 +6,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.release import has_additions_of_9_3
+from nanny_ops.lab.pve.state import identity
 from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
 from nanny_ops.lab.pve.state.guest import CONF_DIRECTORY, WORD, Guest, Kind, Power, Records
 from nanny_ops.lab.pve.state.job import BackupJob, Replication
@@ -76,6 +78,7 @@ class Cluster:
     created: bool = False
     #: Called on each change of the quorum, as pmxcfs writes it into ``.members`` at once.
     members: Callable[[bool], None] | None = None
+    _uids_given: int = field(default=0, repr=False)
     _lock: threading.RLock = field(default_factory=threading.RLock, repr=False)
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -113,7 +116,7 @@ class Cluster:
             if taken := self.guests.get(guest.vmid):
                 raise Refusal(500, f"{WORD[taken.kind]} {guest.vmid} already exists on node '{taken.node}'")
             self.guests[guest.vmid] = guest
-            self.records.write(guest)
+            self._write(guest)
 
     def update(self, vmid: int, **settings: str | int | None) -> None:
         """Change settings of a guest, such as ``lock`` or ``tags``; None removes one."""
@@ -124,7 +127,7 @@ class Cluster:
                     guest.conf.pop(name, None)
                 else:
                     guest.conf[name] = value
-            self.records.write(guest)
+            self._write(guest)
 
     def save(self, guest: Guest, pid: int) -> None:
         """Write a guest's file on behalf of a process. Raises Refusal without quorum."""
@@ -132,7 +135,7 @@ class Cluster:
             if not self.quorate:
                 path = f"/etc/pve/nodes/{guest.node}/{CONF_DIRECTORY[guest.kind]}/{guest.vmid}.conf"
                 raise Refusal(500, f"unable to open file '{path}.tmp.{pid}' - Permission denied")
-            self.records.write(guest)
+            self._write(guest)
 
     def migrate(self, vmid: int, node: str) -> None:
         """Move a guest to another node; it keeps running."""
@@ -140,7 +143,20 @@ class Cluster:
             guest = self.guests[vmid]
             self.records.remove(guest)
             guest.node = self.nodes[node].name
-            self.records.write(guest)
+            self._write(guest)
+
+    def keeps_uids(self, node: str) -> bool:
+        """Return whether a node gives its guests a lasting identity."""
+        former = self.nodes[node].former_release if node in self.nodes else ""
+        return has_additions_of_9_3(former or self.release)
+
+    def _write(self, guest: Guest) -> None:
+        if self.keeps_uids(guest.node):
+            if not guest.uid:
+                self._uids_given += 1
+                guest.uid = identity.new_uid(f"{self.name} {self._uids_given} {guest.conf}")
+            identity.write_uid(guest)
+        self.records.write(guest)
 
     def update_ha(self, sid: str, **changes: Any) -> None:
         """Change fields of an HA resource, unless it was removed meanwhile."""

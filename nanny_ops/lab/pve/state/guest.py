@@ -81,6 +81,8 @@ class Guest:
     busy_until: float = 0.0
     #: Since when (seconds since the epoch) it exists.
     created_at: float = 0.0
+    #: Its lasting identity since 9.3, which each write of its file puts into ``meta``.
+    uid: str = ""
 
     @property
     def name(self) -> str:

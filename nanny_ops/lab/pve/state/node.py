@@ -64,6 +64,8 @@ class Node:
     updates: tuple[Update, ...] | None = None
     #: The version of the newest machine types, such as ``9.2``, if its QEMU is newer than that of its release.
     qemu: str = ""
+    #: The release that it still runs while its cluster is updated to 9.3; this only affects the identity of guests.
+    former_release: str = ""
     #: The files of the templates that its index lists, and whether their server can be reached.
     appliances: tuple[str, ...] = ()
     downloads: bool = True

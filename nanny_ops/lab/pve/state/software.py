@@ -6,6 +6,8 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from nanny_ops.lab.pve.release import recorded
+
 FILE = Path(__file__).with_name("software.json")
 
 
@@ -51,25 +53,25 @@ def _data() -> dict[str, Any]:
 
 def packages(release: str) -> list[Package]:
     """Return the packages that a node of a release reports versions of."""
-    rows = _data()[release]["packages"]
+    rows = _data()[recorded(release)]["packages"]
     return [Package(name, arch, section, version, bool(installed)) for name, arch, section, version, installed in rows]
 
 
 def updates(release: str) -> tuple[Update, ...]:
     """Return the usual pending updates of a node of a release."""
-    return tuple(Update(*row) for row in _data()[release]["updates"])
+    return tuple(Update(*row) for row in _data()[recorded(release)]["updates"])
 
 
 def services(release: str) -> list[Service]:
     """Return the services that a node of a release knows."""
-    return [Service(*row) for row in _data()[release]["services"]]
+    return [Service(*row) for row in _data()[recorded(release)]["services"]]
 
 
 def processors(release: str) -> list[tuple[str, str]]:
     """Return the models of processors that machines can have, each with its vendor."""
-    return [(name, vendor) for name, vendor in _data()[release]["processors"]]
+    return [(name, vendor) for name, vendor in _data()[recorded(release)]["processors"]]
 
 
 def machines(release: str) -> list[tuple[str, str, str]]:
     """Return the types of machines: id, type, version."""
-    return [(name, kind, version) for name, kind, version in _data()[release]["machines"]]
+    return [(name, kind, version) for name, kind, version in _data()[recorded(release)]["machines"]]

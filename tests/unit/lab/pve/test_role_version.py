@@ -2,7 +2,8 @@
 
 import pytest
 
-from nanny_ops.lab.pve.shape.node import VERSIONS, version
+from nanny_ops.lab.pve.release import VERSIONS
+from nanny_ops.lab.pve.shape.node import version
 from nanny_ops.lab.pve.state.role import built_in
 
 

@@ -49,7 +49,7 @@ def test_down_removes_what_a_killed_lab_left(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["--version", "7.4"], b"Proxmox VE 7.4 is unknown here; say 8.4 or 9.2."),
+        (["--version", "7.4"], b"Proxmox VE 7.4 is unknown here; choose one of 8.4, 9.2, 9.3."),
         (["--fault", "frob"], b"There is no fault 'frob'"),
     ],
 )
