@@ -30,7 +30,8 @@ from tests.support.waiting import until
 from tests.unit.control.conftest import emptied
 
 pytestmark = [pytest.mark.lxc, pytest.mark.postgres]
-EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", (ROOT / "docs/install.md").read_text(), re.DOTALL)[-1])
+STEPS = (ROOT / "docs/reference/installation.md").read_text().partition("## Several control planes")[2]
+EXAMPLE = tomllib.loads(re.findall(r"```toml\n(.*?)```", STEPS, re.DOTALL)[0])
 #: It prints more than nginx accepts by default, once the test lets it go on.
 SCRIPT = """#!/bin/sh
 [ "$1" = --dry-run ] && echo '[]' && exit
