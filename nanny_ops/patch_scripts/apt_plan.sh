@@ -123,14 +123,19 @@ wants_all() {
 }
 # Name the steps of apt's own upgrade that the named upgrades do not bring along, such as a new Essential package.
 # Running that upgrade itself would ignore the holds of hold_excluded, and take unchecked versions after another refresh.
+# A named package can displace one that came along before, so this may take several rounds.
 add_further_steps() {
-    simulated "$work/simulation" | awk -F '\t' 'FILENAME != ARGV[2] { planned[$1, $3] = 1; next }
-        ($1, $3) in planned { next }
-        $2 == "" { print $1 "=" $3 }
-        $3 == "" { print $1 "-" }' - "$work/possible" >"$work/further"
-    [ -s "$work/further" ] || return 0
-    compose >"$work/command"
-    simulate_words
+    while missing_steps >"$work/missing-steps" && [ -s "$work/missing-steps" ]; do
+        cat "$work/missing-steps" >>"$work/further"
+        compose >"$work/command"
+        simulate_words
+    done
+}
+missing_steps() { # as arguments for apt-get, without those that are named already
+    simulated "$work/simulation" | awk -F '\t' 'FILENAME == ARGV[1] { named[$0] = 1; next }
+        { step = $3 == "" ? $1 "-" : $1 "=" $3 }
+        FILENAME != ARGV[3] { planned[step] = 1; next }
+        ($2 == "" || $3 == "") && !(step in planned) && !(step in named) { print step }' "$work/further" - "$work/possible"
 }
 replan() {
     plan

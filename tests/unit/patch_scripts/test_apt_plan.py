@@ -145,3 +145,8 @@ def test_a_new_essential_package_comes_if_all_updates_are_wanted(tmp_path: Path,
 def test_a_removal_for_a_new_essential_package_is_guarded(tmp_path: Path, old: str, state: str, plan: list) -> None:
     offered = {"curl": "", "base": f"Essential: yes\nConflicts: {old}"}
     assert on_system(tmp_path, {"curl": "", old: ""}, offered, f"{FULL}; {state}{PLAN}") == plan
+
+
+def test_a_new_package_stays_in_the_plan_though_a_further_one_provides_its_name(tmp_path: Path) -> None:
+    offered = {"app": "Recommends: base", "base": "Essential: yes", "tools": "Essential: yes\nProvides: base"}
+    assert on_system(tmp_path, {"app": ""}, offered, FULL + PLAN) == ["install base", "install tools", "upgrade app"]
