@@ -19,6 +19,7 @@ STOPS = {
     "downtime": "Its failed tries have used up the time that a run allows.",
     "tries": "It has had all the tries that a run allows.",
     "intake": "A rollback may cost it data, so it gets no try that is likely to fail.",
+    "other_snapshots": "Another tool's ZFS snapshots may block a rollback, so it gets no try that is likely to fail.",
     "given_up": "The search has cost too many rollbacks, and has ended.",
     "no_snapshot": "A further try could not be rolled back.",
     "no_clone": "Clones have not found the cause, and its terms allow no try on the guest.",

@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.guests import identity
 from nanny_ops.control.guests.identity import Decision, Identity, Known
+from nanny_ops.control.patching import snapshot_retention
 from nanny_ops.control.reports import summary as report_summary
 from nanny_ops.control.rollouts.tries import bounds, snapshots
 from nanny_ops.protocol.logic import careful, step_end
@@ -46,9 +47,14 @@ def test_a_search_that_ends_without_a_reason_breaks_promise_4(monkeypatch: pytes
 
 
 def test_a_snapshot_for_each_try_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshots, "thin_out", lambda *_target: None)
+    monkeypatch.setattr(snapshots, "_thin_out", lambda *_target, **_expiry: None)
     night = played(replace(HARMED, offered=(LIBRARY,), harms={"wiki": Harm.MODULE_BREAKS}))
     assert verdicts(night) == {("wiki", Verdict.SNAPSHOTS_PILE_UP)}
+
+
+def test_a_snapshot_that_is_gone_in_the_morning_breaks_promise_4(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshot_retention, "hours_of", lambda _options: 0)
+    assert verdicts(played(Scenario(guests=("wiki",)))) == {("wiki", Verdict.EVENING_LOST)}
 
 
 def test_each_report_must_name_a_guest_that_is_still_down(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -329,7 +329,7 @@ def test_a_guest_is_not_stopped_for_a_rollback_that_a_snapshot_of_sanoid_prevent
         ours = list(lab.cluster.guests[SNAP].snapshots)[-1]
         zfs.snapshot(dataset, ours, sanoid, at=time.time())
         tasks = api.get("nodes/pve1/tasks", source="all", vmid=SNAP)
-        with pytest.raises(StepFailed, match=f"'zfs destroy {dataset}@{sanoid}'.*'pct rollback {SNAP} {ours}'"):
+        with pytest.raises(StepFailed, match=f"'zfs destroy {dataset}@{sanoid}'.*snapshot rollback {ours}'"):
             rollback.roll_back(job)
         assert api.get("nodes/pve1/tasks", source="all", vmid=SNAP) == tasks
         assert (power.current(api, guest)["status"], zfs.commands) == ("running", {"list"})

@@ -38,6 +38,7 @@ MISSED_AFTER, NOTICE = timedelta(hours=1), timedelta(days=7)
 KEPT_DAYS = 90
 LISTS = "guest.snapshots"
 HALF_REMOVED = "Its removal in Proxmox VE has not ended, so nanny-ops removes it and its lock."
+IN_REMOVAL = "Proxmox VE does not list it any more, since nanny-ops has ordered its removal."
 VANISHED = "Proxmox VE does not list it any more, and no order of nanny-ops removed it."
 
 
@@ -127,7 +128,7 @@ def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]
     left = []
     for row in rows:
         if readings.get_presence(row, guests.get((row.scope, row.vmid))).exists is False:
-            mark(tx, row, "gone", now, reason=VANISHED)
+            _mark_gone(tx, row, now)
         else:
             left.append(row)
     return left
@@ -136,7 +137,11 @@ def set_state(tx: Tx, rows: Sequence[Snapshot], now: datetime) -> list[Snapshot]
 def _note_absence(tx: Tx, row: Snapshot, read: Reading, now: datetime) -> None:
     # If it was listed before, that reading was older, whatever the time of this one.
     if row.state in EXISTING_STATES and (row.seen_at or read.at - (row.made_at or row.created_at) > LAG):
-        mark(tx, row, "gone", now, reason=VANISHED)
+        _mark_gone(tx, row, now)
+
+
+def _mark_gone(tx: Tx, row: Snapshot, now: datetime) -> None:
+    mark(tx, row, "gone", now, reason=IN_REMOVAL if snapshot_store.is_being_removed(tx, row) else VANISHED)
 
 
 def _note_presence(tx: Tx, row: Snapshot, listed: ListedSnapshot, read: Reading, now: datetime) -> None:

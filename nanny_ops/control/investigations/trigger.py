@@ -26,6 +26,8 @@ from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.investigation import MAX_ISSUE, InvestigationRequest
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.text.clock import EPOCH, TICK
 
@@ -62,9 +64,12 @@ def open_investigations(tx: Tx, agent_id: str) -> list[StoredOrder]:
 def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
     """Yield an investigation for each recent patch that has broken its target, unless it has one already.
 
-    A guest that was restored shows nothing of the cause, so a standing flaw would pass for it.
+    A guest that was restored shows nothing of the cause, so a standing flaw would pass for it. After a failed
+    rollback, so would what that has left, such as a stopped guest; the reason of the patch says what to do.
     """
     for patch in investigation_store.degraded_since(tx, now - PATCH_PERIOD):
+        if patch.outcome == Outcome.ROLLBACK_FAILED and patch_verdict.end_of(tx, patch) is not StepEnd.LOSS_STAYS:
+            continue
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
         if verdict.breakage and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:

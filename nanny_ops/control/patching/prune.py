@@ -376,7 +376,10 @@ def _store_outcomes(tx: Tx, order: StoredOrder, removals: Iterable[Removal], now
             continue
         kind = "backup" if item.volume else "snapshot"
         row = snapshot_store.named(tx, scope, order.vmid or 0, kind, item.volume or item.name)
-        if row is None or row.state not in EXISTING_STATES:
+        if row is None:
+            continue
+        # A reading of Proxmox VE may miss the snapshot before this result arrives.
+        if row.state not in EXISTING_STATES and (row.state, removal.outcome) != ("gone", "removed"):
             continue
         if removal.outcome in STATE_BY_RESULT:
             by = order.id if removal.outcome == "removed" else None

@@ -159,6 +159,20 @@ def _undoes_upgrade(tx: Tx, row: snapshot_store.Snapshot) -> bool:
     return patch_upgrade.undone_by_rollback(tx, row.team_id, row.scope, row.target, row.made_at or row.created_at)
 
 
+def _of_earlier_try(tx: Tx, row: snapshot_store.Snapshot) -> str:
+    """Return the snapshot of the first try that the same run has kept before this one; empty if there is none."""
+    patch = order_store.find(tx, row.operation_id or "")
+    if patch is None or not patch.parent_id:
+        return ""
+    for other in snapshot_store.of_guests(tx, row.scope, [row.vmid]):
+        if (other.kind, other.state) != ("snapshot", "kept"):
+            continue
+        maker = order_store.find(tx, other.operation_id or "")
+        if maker and maker.parent_id == patch.parent_id and maker.created_at < patch.created_at:
+            return other.name
+    return ""
+
+
 def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetime) -> str | None:
     """Return the patch that made the snapshot of a request. Raises Conflict, ValidationFailed."""
     if isinstance(request, AutomaticRollback):
@@ -233,6 +247,11 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     warnings = []
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
+    if row and (earlier := _of_earlier_try(tx, row)):
+        warnings.append(
+            "This undoes only a part of a run: the updates of its earlier tries stay. "
+            f"'nanny-ops snapshot rollback {earlier}' undoes those too."
+        )
     if changes := guest.body.get("pending_changes"):
         warnings.append(f"Its pending changes in Proxmox VE are discarded ({pending_changes.listed(changes)}).")
     if row and (files := _outside_files(tx, row.operation_id)):

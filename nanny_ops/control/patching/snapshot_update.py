@@ -9,20 +9,17 @@ from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import snapshot_retention, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.patch_report import PatchReport, Protection
-from nanny_ops.protocol.snapshot import backup_name, skips_mounts
+from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.verdict import PASSED
 
 KEPT = "Its order keeps backups; remove it in Proxmox VE."
-#: The longest life of a snapshot that leaves out bind mounts, after a good patch. A rollout ends it sooner.
-BIND_LIFETIME = timedelta(hours=12)
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
@@ -50,7 +47,7 @@ def let_expire(tx: Tx, patch: StoredOrder) -> None:
     for row in snapshot_store.of_guests(tx, scope, [patch.vmid or 0]):
         is_own = row.operation_id == patch.id and row.kind == "snapshot" and row.state == "kept"
         if is_own and row.expires_at is None and row.made_at is not None:
-            snapshot_store.put(tx, replace(row, expires_at=row.made_at + _lifetime(patch, row.name)), known=True)
+            snapshot_store.put(tx, replace(row, expires_at=row.made_at + _lifetime(patch)), known=True)
 
 
 def _expire_needless(tx: Tx, scope: str, vmid: int, protection: Protection, now: datetime) -> None:
@@ -88,7 +85,7 @@ def _keep(
         created_at=known.created_at if known else now,
         made_at=made_at,
         seen_at=known.seen_at if known else None,
-        expires_at=_expiry(order, name, made_at) if state == "kept" else None,
+        expires_at=_expiry(order, made_at) if state == "kept" else None,
     )
     if kind == "backup" and order.request_as(PatchOptions).keep_backups:
         row = replace(row, expires_at=None, reason=KEPT)
@@ -97,13 +94,12 @@ def _keep(
     snapshot_store.put(tx, row, known=known is not None)
 
 
-def _expiry(order: StoredOrder, name: str, made_at: datetime | None) -> datetime | None:
+def _expiry(order: StoredOrder, made_at: datetime | None) -> datetime | None:
     """Return when a snapshot expires; None unless its patch has gone well, since users then decide about it."""
     if patch_verdict.of(order).level not in PASSED or made_at is None:
         return None
-    return made_at + _lifetime(order, name)
+    return made_at + _lifetime(order)
 
 
-def _lifetime(order: StoredOrder, name: str) -> timedelta:
-    ordered = timedelta(hours=snapshot_retention.hours_of(order.request_as(PatchOptions)))
-    return min(ordered, BIND_LIFETIME) if skips_mounts(name) and not patch_upgrade.is_upgrade(order) else ordered
+def _lifetime(order: StoredOrder) -> timedelta:
+    return timedelta(hours=snapshot_retention.hours_of(order.request_as(PatchOptions)))

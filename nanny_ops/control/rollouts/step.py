@@ -31,10 +31,12 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.tries import snapshots
 from nanny_ops.control.rollouts.tries.progress import is_on_clone, is_open
 from nanny_ops.control.windows.occurrence import Span
-from nanny_ops.protocol.operation import Outcome, Status
+from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.text.shortening import shortened
 
 #: When a step is repeated for changes of other orders and of the fleet, which wake no rollout.
 AGAIN = timedelta(seconds=30)
@@ -60,6 +62,8 @@ def advance(run: Run) -> datetime | None:
         next_at = _hold(run)
     elif is_rechecking and next_at is not None:  # a recheck may have to be repeated after the window has closed
         next_at = min(next_at, run.now + AGAIN)
+    if next_at is None and (progress.state == "halted" or run.order.status not in OPEN):
+        snapshots.after_run(run)
     run.save()
     return next_at
 
@@ -174,7 +178,6 @@ def _halt_if_failed(run: Run) -> bool:
     causes = causes or rollout_store.in_state(run.tx, run.progress, "missed")
     if causes:
         reason += f" {causes[-1].name}: {_cause(causes[-1])}"
-    rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
     if run.request.careful:
         run.enter("aborting", reason, code="ending")
     else:
@@ -196,7 +199,7 @@ def _cause(target: Target) -> str:
     verdict = rollout_verdict.of(target)
     if verdict.breakage:
         return " ".join(verdict.headlines())
-    return target.reason[:300] or target.outcome or ""
+    return shortened(target.reason, 300) or target.outcome or ""
 
 
 def _untested_reason(run: Run, failed: int) -> str:
@@ -389,7 +392,6 @@ def _recheck(run: Run) -> datetime | None:
 
 
 def _complete(run: Run) -> None:
-    rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
     counts = run.counts()
     if counts["failed"] or counts["missed"]:
         run.end("completed", Status.FAILED, Outcome.PARTIAL, f"{summary(counts)}.")
@@ -443,7 +445,6 @@ def _end_early(run: Run) -> datetime | None:
         return run.now + AGAIN
     rollout_target.give_up_broken(run, run.order.reason)
     if run.counts()["pending"]:
-        rollout_verdict.expire_bind_snapshots(run.tx, run.order.id, run.now)
         run.end("aborted", Status.FAILED, Outcome.PARTIAL, run.order.reason)
     else:
         _complete(run)

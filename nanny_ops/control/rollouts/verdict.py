@@ -2,7 +2,6 @@
 
 from collections.abc import Collection
 from dataclasses import replace
-from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import snapshot_store
@@ -17,7 +16,7 @@ from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import SearchRecord
-from nanny_ops.protocol.verdict import DOWN, PASSED, TONES, TargetVerdict, VerdictReason
+from nanny_ops.protocol.verdict import DOWN, TONES, TargetVerdict, VerdictReason
 
 
 def of(target: Target) -> TargetVerdict:
@@ -53,26 +52,6 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
     target.verdict = patch_verdict.to_stored(verdict)
     rollout_store.save_target(tx, target)
     failure_recording.record(tx, terms, target, verdict)
-
-
-def expire_bind_snapshots(tx: Tx, rollout_id: str, now: datetime) -> None:
-    """When a rollout ends or halts, let the snapshots expire that leave out the bind mounts of guests that work.
-
-    An admin who removes such a snapshot in Proxmox VE locks the guest, so none stays longer than it is needed.
-    """
-    rows = snapshot_store.bind_snapshots_of(tx, rollout_id)
-    targets = [target for target, _ in rollout_store.get_plan(tx, rollout_id)[0]] if rows else []
-    working = {target.place for target in targets if _works(target)}
-    for row in rows:
-        if (row.scope, row.target) in working:
-            snapshot_store.put(tx, replace(row, expires_at=now), known=True)
-
-
-def _works(target: Target) -> bool:
-    if target.state in ("pending", "running"):
-        return False
-    verdict = of(target)
-    return verdict.level in PASSED or (verdict.level not in DOWN and verdict.changed is False)
 
 
 def skip_pending(tx: Tx, terms: RolloutTerms, rollout_id: str, last_ring: int, reason: str) -> None:

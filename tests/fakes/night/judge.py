@@ -6,7 +6,7 @@
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
    when a copy or a successor appears. A rollback by the admin is such a word.
 4. A guest that an update has harmed lacks only that update in the morning, unless a limit of the search applies and the
-   report names the guest. The limits on rollbacks hold, and the snapshots of the tries do not pile up.
+   report names the guest. The limits on rollbacks hold, and a night leaves one snapshot, with the evening's packages.
 
 A guest is sound unless an update is harmful to it, or a fault has cut off its dpkg. No other fault lasts longer than
 ten minutes, except those that ``Morning._excuse`` names.
@@ -28,9 +28,6 @@ from tests.fakes.night.stage import EVENING
 BUDGET = 1
 #: The rollbacks of a guest in one night that the manual allows, and those of a guest whose data a rollback may cost.
 ROLLBACKS, ROLLBACKS_WITH_DATA = 8, 4
-#: The snapshots that a night may leave: from before the failure, the first installation, and the last.
-#: A patch that was cut off leaves one more.
-SNAPSHOTS = 3
 #: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
 LAST_START = 1800
 
@@ -62,6 +59,7 @@ class Verdict(StrEnum):
     UNFINISHED = "4: harmed, and lacks innocent updates"
     TOO_MANY_ROLLBACKS = "4: rolled back too often"
     SNAPSHOTS_PILE_UP = "4: too many snapshots"
+    EVENING_LOST = "4: no snapshot of the evening"
 
     # These break no promise.
     DOWN = "down without a safe way back"
@@ -85,7 +83,7 @@ PROMISE_1 = (
 )
 PROMISE_2 = (Verdict.NOT_UPDATED, Verdict.FALSE_ALARM)
 PROMISE_3 = (Verdict.WORD_LOST, Verdict.WORD_MISPLACED, Verdict.WORD_UNTOLD, Verdict.ROLLBACK_UNDONE)
-PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP)
+PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP, Verdict.EVENING_LOST)
 BROKEN = (*PROMISE_1, *PROMISE_2, *PROMISE_3, *PROMISE_4, Verdict.STAYS_BEHIND)
 
 
@@ -111,6 +109,9 @@ class Evening:
     #: Those that an update or a fault had damaged in an earlier night.
     damaged: set[str]
     mails: int
+    versions: dict[str, dict[str, str]]
+    #: The names of all snapshots.
+    snapshots: set[str]
 
 
 def trouble_of(cluster: NightCluster, guest: Inside) -> str:
@@ -137,7 +138,10 @@ def is_damaged(guest: Inside) -> bool:
 def evening(cluster: NightCluster, mails: list[Message]) -> Evening:
     guests = cluster.guests.values()
     working = {guest.label for guest in guests if not trouble_of(cluster, guest)}
-    return Evening(cluster.stage.seconds(), working, {guest.label for guest in guests if is_damaged(guest)}, len(mails))
+    damaged = {guest.label for guest in guests if is_damaged(guest)}
+    versions = {guest.label: dict(guest.disk.versions) for guest in guests}
+    snapshots = {name for guest in guests for name in guest.snapshots}
+    return Evening(cluster.stage.seconds(), working, damaged, len(mails), versions, snapshots)
 
 
 @dataclass
@@ -161,6 +165,7 @@ class Morning:
                 self._promise_3,
                 self._promise_4,
                 self._limits,
+                self._snapshots,
                 self._aftermath,
             ):
                 for verdict, detail in check(guest):
@@ -276,8 +281,16 @@ class Morning:
     def _limits(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
         if self._rollbacks(guest) > self._allowed_rollbacks(guest):
             yield Verdict.TOO_MANY_ROLLBACKS, str(self._rollbacks(guest))
-        if len(guest.snapshots) > SNAPSHOTS * self.night + guest.was_cut_off and not trouble_of(self.cluster, guest):
-            yield Verdict.SNAPSHOTS_PILE_UP, str(len(guest.snapshots))
+
+    def _snapshots(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
+        if trouble_of(self.cluster, guest) or not self.cluster.storage_of(guest).snapshots:
+            return
+        new = [one for name, one in guest.snapshots.items() if name not in self.before.snapshots]
+        if len(new) > 1 + guest.was_cut_off:  # a patch that was cut off leaves its own
+            yield Verdict.SNAPSHOTS_PILE_UP, str(len(new))
+        versions = self.before.versions.get(guest.label)
+        if self._installed(guest) and not any(one.disk.versions == versions for one in new):
+            yield Verdict.EVENING_LOST, ""
 
     def _rollbacks(self, guest: Inside) -> int:
         return sum(at >= self.before.at for at in guest.rolled_back_at)

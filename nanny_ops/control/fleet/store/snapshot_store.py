@@ -12,8 +12,7 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.proxmox import clusters, facts, guests, snapshots
 from nanny_ops.control.db.transaction import has_prefix
 from nanny_ops.control.fleet.store.inventory_store import chunks
-from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.snapshot import BIND
+from nanny_ops.protocol.operation import OPEN, Status
 
 #: States in which a snapshot or backup may still exist.
 EXISTING_STATES = ("made", "kept", "rolled_back", "foreign")
@@ -96,12 +95,12 @@ def keep_of_order(tx: Tx, order_id: str) -> None:
     tx.connection.execute(update(snapshots).where(snapshots.c.operation_id == order_id).values(expires_at=None))
 
 
-def bind_snapshots_of(tx: Tx, parent_id: str) -> list[Snapshot]:
-    """Return the snapshots that leave out bind mounts, and that the patches of a rollout have left."""
-    patches = select(operations.c.id).where(operations.c.parent_id == parent_id)
-    chosen = snapshots.c.state.in_(MANAGED_STATES) & snapshots.c.name.endswith(BIND)
-    rows = tx.connection.execute(select(snapshots).where(chosen, snapshots.c.operation_id.in_(patches)))
-    return [Snapshot(**row._mapping) for row in rows]
+def is_being_removed(tx: Tx, row: Snapshot) -> bool:
+    """Return whether a running order removes a snapshot."""
+    running = (operations.c.kind == "prune") & (operations.c.status == Status.RUNNING)
+    query = select(operations.c.request).where(running, operations.c.vmid == row.vmid)
+    requests = tx.connection.execute(query).scalars()
+    return any(item["operation_id"] == row.operation_id for request in requests for item in request["snapshots"])
 
 
 def of_guests(tx: Tx, scope: str, vmids: Collection[int]) -> list[Snapshot]:

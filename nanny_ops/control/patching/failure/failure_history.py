@@ -337,7 +337,8 @@ def repaired(tx: Tx, place: Place, order_id: str, now: datetime) -> None:
     status = patch_status_store.find(tx, *place)
     own = of(status)
     if status is not None and own.damage is not None and own.damage.order_id == order_id:
-        put(tx, status, replace(own, damage=None, restored_at=now))
+        search = reading.with_current_limits(tx, place, own.search)
+        put(tx, status, replace(own, damage=None, restored_at=now, search=search))
 
 
 def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
@@ -411,7 +412,8 @@ def _after_harmless(
     if old.is_hopeless and not verdict.changed:
         return replace(new, damage=None)  # only an installation shows that it bears one
     installed = {(change.name, change.version) for change in changes}
-    search = old.search.after_pass(installed, pending, reading.unasked(patch, report, pending))
+    search = reading.with_current_limits(tx, status_update.place(tx, patch), old.search)
+    search = search.after_pass(installed, pending, reading.unasked(patch, report, pending))
     harm = old.harm if search.blamed or search.pool or new.is_half_installed else None
     return replace(new, in_a_row=0, damage=None, harm=harm, search=search)
 

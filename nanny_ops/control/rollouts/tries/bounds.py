@@ -25,8 +25,8 @@ CLONE = timedelta(seconds=estimate.DEFAULT_PATCH["apply"])
 FAILURE = timedelta(minutes=10)
 #: Rounds of one guest in one run; each restarts services, even if it passes.
 MAX_ROUNDS = 20
-#: Rollbacks in one run after which a guest that takes data from outside gets only updates that are no longer suspected.
-MAX_ROLLBACKS_WITH_INTAKE = 3
+#: Rollbacks in one run after which a spared guest gets only updates that are no longer suspected.
+MAX_ROLLBACKS_IF_SPARED = 3
 
 
 def needs(run: Run, target: Target) -> timedelta:
@@ -92,7 +92,11 @@ def _without_work(search: Search) -> str:
         return "done"
     if not search.has_given_up:
         return "obstacle"
-    return "given_up" if search.failures >= search.limits.max_failures else "intake"
+    return "given_up" if search.failures >= search.limits.max_failures else _why_spared(search)
+
+
+def _why_spared(search: Search) -> str:
+    return "other_snapshots" if search.limits.has_other_snapshots else "intake"
 
 
 def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) -> str:
@@ -102,8 +106,8 @@ def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) ->
         return "no_snapshot"
     rounds = len(target.orders.rounds)
     is_blind = search.trial is not None and search.trial.is_blind
-    if search.limits.has_intake and not _is_worth_its_data(run, target, search.trial, record):
-        return "intake"
+    if search.limits.spares_guest and not _is_worth_its_risk(run, target, search.trial, record):
+        return _why_spared(search)
     if is_blind and not _looks_for_intake(run, record):
         return "intake"
     # A blind try leaves room for the one that installs what its failure would free.
@@ -115,11 +119,11 @@ def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) ->
     return "tries" if rounds >= MAX_ROUNDS else ""
 
 
-def _is_worth_its_data(run: Run, target: Target, trial: Trial | None, record: SearchRecord) -> bool:
-    """Return whether a guest with intake gets the next try. A blind one must be its first, or bring a security fix."""
+def _is_worth_its_risk(run: Run, target: Target, trial: Trial | None, record: SearchRecord) -> bool:
+    """Return whether a spared guest gets the next try. A blind one must be its first, or bring a security fix."""
     if trial is None:  # without it, the rollbacks so far would have been in vain
-        return record.rollbacks <= MAX_ROLLBACKS_WITH_INTAKE
-    if record.rollbacks >= MAX_ROLLBACKS_WITH_INTAKE:
+        return record.rollbacks <= MAX_ROLLBACKS_IF_SPARED
+    if record.rollbacks >= MAX_ROLLBACKS_IF_SPARED:
         return False
     if not trial.is_blind or len(target.orders.rounds) == 1:
         return True

@@ -72,7 +72,7 @@ def after_end(run: Run, target: Target) -> None:
     others.account(run, target)
     if not target.orders.rounds or run.ring.baked or rollout_verdict.of(target).level in DOWN:
         return
-    snapshots.thin_out(run, target)
+    snapshots.after_tries(run, target)
     if target.state == "succeeded" and (patch := order_store.find(run.tx, target.orders.patch)):
         version_limit.record(run, target, patch)  # a later round may have passed its patch, and failed at its reboot
         run.tested = None

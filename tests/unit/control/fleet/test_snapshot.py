@@ -204,8 +204,8 @@ def test_patch_says_whether_its_target_was_rebooted_since(site: Site) -> None:
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-@pytest.mark.parametrize(("incomplete", "hours", "is_due"), [(True, 1, True), (False, 11, False), (False, 12, True)])
-def test_a_bind_snapshot_expires_early_and_at_once_after_a_failed_removal(
+@pytest.mark.parametrize(("incomplete", "hours", "is_due"), [(True, 1, True), (False, 71, False), (False, 72, True)])
+def test_a_bind_snapshot_expires_as_usual_and_at_once_after_a_failed_removal(
     site: Site, incomplete: bool, hours: int, is_due: bool
 ) -> None:
     site.patch(told=site.report(name="nanny-1-bind"))

@@ -10,6 +10,7 @@ from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import inventory_store, snapshot_store
 from nanny_ops.control.notifications import rule
 from nanny_ops.control.orders import leases, order_service, relocation
@@ -159,6 +160,19 @@ def test_the_first_result_stands_and_each_snapshot_is_noted(site: Site) -> None:
     shown = prune.KIND.to_response(site.operation(placed.id))
     assert (shown.outcome, [one.outcome for one in shown.removals][:2]) == ("partial", ["removed", "failed"])
     assert site.operation(placed.id).held_until is None
+
+
+def test_a_reading_during_a_prune_does_not_blame_others(site: Site) -> None:
+    [placed] = order(site, keep=2).orders
+    site.write(lambda tx: leases.acknowledge(tx, A1, placed.id, Ack(state="running", claim="c"), site.now))
+    site.wait(minutes=1)
+    site.lists(100, "nanny-2")
+    found = {row.name: row.why for row in site.rows(vmid=100)}
+    assert snapshot.IN_REMOVAL in found["nanny-0"]
+    assert snapshot.VANISHED in found["nanny-1"]
+    said = PruneResult(outcome="ok", removals=[Removal(name="nanny-0", outcome="removed")], claim="c")
+    site.write(lambda tx: order_service.end(tx, A1, placed.id, said, site.now, "prune"))
+    assert [row.name for row in site.rows() if row.removed_by == placed.id] == ["nanny-0"]
 
 
 def test_pending_prune_follows_its_guest_and_can_be_cancelled(site: Site) -> None:

@@ -74,22 +74,12 @@ def test_only_unchanged_outside_state_gets_a_rollback_and_the_node_compares_it_a
     assert [job.order.request.get("guards_state") for job in sim.jobs if job.kind == "rollback"] == guards
 
 
-@pytest.mark.parametrize(
-    ("name", "checks", "expires"),
-    [
-        ("nanny-1-bind", (HEALTHY, HEALTHY), True),
-        ("nanny-1-bind", (BROKEN, HEALTHY), True),
-        ("nanny-1-bind", (BROKEN, BROKEN), False),
-        ("nanny-1", (HEALTHY, HEALTHY), False),
-    ],
-)
-def test_a_bind_snapshot_expires_with_its_rollout_if_the_guest_works(
-    sim: SimulatedFleet, db, name: str, checks: tuple[dict, dict], expires: bool
-) -> None:
-    db.protection = replace(db.protection, name=name)
+@pytest.mark.parametrize("checks", [(HEALTHY, HEALTHY), (BROKEN, HEALTHY), (BROKEN, BROKEN)])
+def test_a_bind_snapshot_outlasts_its_rollout(sim: SimulatedFleet, db, checks: tuple[dict, dict]) -> None:
+    db.protection = replace(db.protection, name="nanny-1-bind")
     db.probed, db.probed_after_rollback = checks
     play(sim)
-    assert bool(sim.database.read_now(lambda tx: snapshot_store.expired(tx, sim.now, 1))) is expires
+    assert sim.database.read_now(lambda tx: snapshot_store.expired(tx, sim.now, 1)) == []
 
 
 def test_weak_evidence_after_the_reboot_rolls_nothing_back(sim: SimulatedFleet, db) -> None:

@@ -7,10 +7,15 @@ from typing import Any
 
 import pytest
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.fleet import snapshot
+from nanny_ops.control.fleet.store.snapshot_store import Filter
+from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import prune
+from nanny_ops.control.patching import prune, rollback
+from nanny_ops.protocol.agents.feature import INVESTIGATION
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
@@ -19,6 +24,7 @@ from nanny_ops.protocol.rollout import RolloutTarget
 from nanny_ops.protocol.text.clock import SECOND, stamp
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import Job
+from tests.unit.control.batch_site import PERSON
 from tests.unit.control.schedules.site import HOUR
 
 FIXES = ["libssl", "libxml"]
@@ -95,7 +101,53 @@ def test_fixes_go_first_no_try_is_mailed_and_the_way_back_to_the_evening_is_the_
     )
     fleet.database.write_now(lambda tx: prune.sweep(tx, fleet.now))
     fleet.run(HOUR)
-    assert sorted(fleet.guests["shop"].kept)[1:] == [search.snapshot]
+    assert sorted(fleet.guests["shop"].kept) == [search.snapshot]
+
+
+@pytest.mark.safeguard
+def test_the_last_snapshot_of_a_search_warns_of_its_part_and_expires_with_the_run(make: Make) -> None:
+    fleet = make(names_suspects=False)
+    fleet.check()
+    rollout_id = fleet.start(**careful.schedule({}))
+    fleet.run()
+    search = fleet.targets(rollout_id)["shop"].verdict.search
+    rows, _ = fleet.database.read_now(lambda tx: snapshot.page(tx, PERSON, Filter(), 20, 0, fleet.now))
+    assert [row.name for row in rows if row.expires_at > stamp(fleet.now)] == [search.snapshot]
+    warnings = fleet.database.read_now(
+        lambda tx: {row.operation_id: rollback.preview(tx, PERSON, row.id, fleet.now).warnings for row in rows}
+    )
+    assert warnings[search.kept[0].order_id] == []
+    assert f"'nanny-ops snapshot rollback {search.snapshot}'" in warnings[search.kept[-1].order_id][0]
+
+
+def install_sanoid(fleet: PackagedFleet) -> None:
+    shop = fleet.machines["shop"]
+    fleet.report("shop", body={"rootfs": f"tank:subvol-{shop.vmid}-disk-0,size=4G"})
+    setups = [{"name": "tank", "type": "zfspool"}]
+    fleet.report(shop.node, body={"storage_setups": setups, "zfs_snapshot_series": {str(shop.vmid): ["autosnap_*"]}})
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("traits", "stop", "left"),
+    [({"needs": {"a": "shop"}}, "done", ["a", "shop"]), ({"names_suspects": False}, "other_snapshots", ALL[2:])],
+)
+def test_beside_sanoid_a_guest_gets_no_try_that_is_likely_to_fail(
+    make: Make, traits: dict[str, Any], stop: str, left: list[str]
+) -> None:
+    fleet = make(**traits)
+    install_sanoid(fleet)
+    search = night(fleet).verdict.search
+    assert (search.stop, search.rollbacks, fleet.pending()) == (stop, 1, {"shop": left})
+
+
+def test_a_search_spares_its_guest_once_the_node_has_reported_sanoid(make: Make) -> None:
+    fleet = make(needs={"a": "shop"})
+    night(fleet, max_rollbacks=1)
+    install_sanoid(fleet)
+    fleet.night()
+    fleet.night()
+    assert (len(fleet.guests["shop"].rollbacks), fleet.pending()) == (1, {"shop": ["a", "shop"]})
 
 
 @pytest.mark.parametrize(("clone_loses", "rollbacks", "proof"), [("app.service", 1, "clone"), ("", 3, "guest")])
@@ -194,6 +246,24 @@ def test_after_a_loss_that_outlasts_the_rollback_all_is_installed_and_the_loss_i
     target = night(fleet)
     assert (target.state, target.needs_repair, fleet.pending(), fleet.suspects()) == ("succeeded", False, {}, {})
     assert "not the cause. It got 8 updates, with 2 security fixes. app.service has failed" in fleet.morning_report()
+
+
+@pytest.mark.parametrize(("outcome", "investigations"), [("unhealthy", 1), ("rollback_failed", 0)])
+def test_a_broken_guest_is_not_investigated_after_a_failed_rollback(
+    make: Make, outcome: str, investigations: int
+) -> None:
+    class StaysBroken(PackagedFleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            if found.outcome != "rolled_back":
+                return found
+            return replace(found, outcome=outcome, report=replace(found.report, end="", rolled_back=False))
+
+    fleet = make(kind=StaysBroken)
+    evening = fleet.now
+    night(fleet)
+    fleet.database.write_now(lambda tx: agent_store.change(tx, fleet.machines["shop"].node, features=[INVESTIGATION]))
+    assert len(fleet.database.read_now(lambda tx: list(trigger.after_patches(tx, evening)))) == investigations
 
 
 def test_a_canary_whose_installation_was_repaired_keeps_no_guest_from_its_updates(make: Make) -> None:

@@ -1,19 +1,22 @@
 """What the search needs to know of an order and of its target, read from the store."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import installed as fleet_installed
-from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import guest_disks, status_update
+from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure.search import evidence
 from nanny_ops.control.patching.failure.search.pool import Pool
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Limits, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange
@@ -40,9 +43,28 @@ def limits(tx: Tx, patch: StoredOrder, reports: Sequence[PatchReport], search: S
     if not rollbacks:
         return Limits()
     had_intake = search.limits.has_intake and bool(search.pools or search.freed)
-    if had_intake or any(report.intake or report.outside_state for report in reports):
-        return Limits(is_thorough=True, has_intake=True)
-    return Limits(max_failures=max(MAX_FAILURES, RUNS * rollbacks), is_thorough=True)
+    found = Limits(
+        is_thorough=True,
+        has_intake=had_intake or any(report.intake or report.outside_state for report in reports),
+        has_other_snapshots=_has_other_snapshots(tx, status_update.place(tx, patch)),
+    )
+    if found.spares_guest:
+        return found
+    return replace(found, max_failures=max(MAX_FAILURES, RUNS * terms.max_rollbacks))
+
+
+def with_current_limits(tx: Tx, place: Place, search: Search) -> Search:
+    """Return a search that knows whether another tool makes snapshots by now; a node reports that only hourly."""
+    if not (search.limits.is_thorough and search.pools):
+        return search
+    return replace(search, limits=replace(search.limits, has_other_snapshots=_has_other_snapshots(tx, place)))
+
+
+def _has_other_snapshots(tx: Tx, place: Place) -> bool:
+    scope, target = place
+    vmid = target_key.parse(target).vmid
+    guest = proxmox_store.known_guest(tx, scope, int(vmid)) if vmid else None
+    return guest is not None and bool(guest_disks.snapshot_series(tx, guest))
 
 
 def terms_of(tx: Tx, patch: StoredOrder) -> RolloutTerms | None:

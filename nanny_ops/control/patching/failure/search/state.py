@@ -28,6 +28,13 @@ class Limits:
     is_thorough: bool = False
     #: Whether the guest takes data from outside, which a rollback would discard, or keeps state that none restores.
     has_intake: bool = False
+    #: Whether another tool keeps making ZFS snapshots of the guest; one during a try prevents the rollback.
+    has_other_snapshots: bool = False
+
+    @property
+    def spares_guest(self) -> bool:
+        """Return whether the guest gets no try that is likely to fail."""
+        return self.has_intake or self.has_other_snapshots
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -195,7 +202,7 @@ class Search:
             return best
         if self.failures >= self.limits.max_failures:
             return best if pool.evidence == "strong" and not best.is_blind else None
-        if self.limits.has_intake and pool.has_cause:
+        if self.limits.spares_guest and pool.has_cause:
             return pool.cautious_trial()
         return best
 
@@ -275,7 +282,7 @@ class Search:
 
     def _guilty_of(self, pool: Pool) -> list[Version]:
         """Return the versions of a pool that are held for good; none if it needs another try."""
-        is_thorough = self.is_on_clones or (self.limits.is_thorough and not self.limits.has_intake)
+        is_thorough = self.is_on_clones or (self.limits.is_thorough and not self.limits.spares_guest)
         trial = next(pool.trials(), None)
         if not pool.has_cause:
             return []
