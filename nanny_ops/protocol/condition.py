@@ -74,9 +74,16 @@ class Story:
     #: The command that takes a broken guest back, which the next step names too.
     way_back: str = ""
 
+    def gist(self) -> str:
+        """Return one sentence for a list: the symptom while that lasts, and else the summary."""
+        if self.symptom and not self.is_restored:
+            return self.symptom
+        return self.summary or self.cause
+
     def evidence(self) -> list[str]:
         """Return the lines of the symptom and of the log."""
-        lines = Breakage(what=self.symptom, subject=self.log_source, line=self.log_line).lines()
+        parts = Breakage(what=self.symptom, subject=self.log_source, line=self.log_line).lines()
+        lines = [line for part in parts for line in part.split("\n")]
         if lines and self.is_restored:
             return [f"Before the rollback: {lines[0]}", *lines[1:]]
         return lines
@@ -91,6 +98,10 @@ class Story:
         lines = [self.summary, *self.evidence(), self.cause, self.lost_data, held, self.outlook]
         return [line for line in lines if line]
 
+    def facts(self) -> list[str]:
+        """Return all lines but the next step."""
+        return [*self.headlines(), *self.notes]
+
     def lines(self) -> list[str]:
         """Return the whole story, which ends with the next step."""
-        return [line for line in (*self.headlines(), *self.notes, self.next_step) if line]
+        return [*self.facts(), self.next_step] if self.next_step else self.facts()

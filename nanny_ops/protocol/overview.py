@@ -50,3 +50,5 @@ class FleetOverview:
     held: dict[str, list[str]] = field(default_factory=dict)
     #: The last twelve weeks, as one line.
     history: str = ""
+    #: How many of the failed ``orders`` are patches that were rolled back, as the tries of a good night are.
+    rolled_back: int = 0

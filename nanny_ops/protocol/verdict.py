@@ -431,6 +431,13 @@ class TargetVerdict:
         """Return whether a rollback could mend its target, and none was tried or may be under way."""
         return self.level in DOWN and not self.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED, "running")
 
+    def without(self, *codes: str) -> "TargetVerdict":
+        """Return it without some reasons, at the level of the others."""
+        reasons = [reason for reason in self.reasons if reason.code not in codes]
+        if reasons == self.reasons:
+            return self
+        return replace(self, level=reasons[0].entry.level if reasons else "success", reasons=reasons)
+
     def repair_only(self) -> "TargetVerdict":
         """Return it with only the reasons that speak of a repair, or of the way back."""
         reasons = [reason for reason in self.reasons if reason.entry.level in DOWN or reason.code in WAY_BACK]

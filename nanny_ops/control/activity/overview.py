@@ -79,6 +79,8 @@ class Overview:
     failures: list[NamedOrder]
     failure_count: int
     last_day: dict[str, int]
+    #: The patches among the failed orders of that day which were rolled back.
+    rolled_back: int
     cves: cve_attention.CveAttention
     #: Open and muted findings.
     findings: list[Finding]
@@ -136,6 +138,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         failures=others[:MAX_SHOWN],
         failure_count=len(others) + count - len(failed),
         last_day=activity_store.count_by_status(tx, last_day),
+        rolled_back=activity_store.count_rolled_back(tx, last_day),
         cves=cve_attention.load(tx, person, settings, now),
         findings=finding_service.find(tx, person.teams, now, "open", "muted"),
         installation=installation_problems.find(tx, person.teams, settings, now),

@@ -177,6 +177,12 @@ def count_by_status(tx: Tx, wanted: Filter) -> dict[str, int]:
     return dict(+counts)
 
 
+def count_rolled_back(tx: Tx, wanted: Filter) -> int:
+    """Return how many of the failed orders are patches whose rollback has restored their guest."""
+    chosen = (operations.c.kind == "patch") & (operations.c.outcome == Outcome.ROLLED_BACK)
+    return tx.connection.execute(select(func.count()).where(wanted.where(), chosen)).scalar_one()
+
+
 def stopped_states(tx: Tx, ids: Collection[str]) -> dict[str, str]:
     """Return the states of those of these orders that wait for a person."""
     return {row.id: row.state for row in tx.connection.execute(_STOPPED.where(operations.c.id.in_(ids)))} if ids else {}

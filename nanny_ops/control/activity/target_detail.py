@@ -17,9 +17,9 @@ from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.store import end_of_life_store, proxmox_store, selection_store
-from nanny_ops.control.guest_state import repairs
-from nanny_ops.control.guest_state.repairs import NeededRepair
 from nanny_ops.control.patching import hold
+from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import hold_store, review_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -47,7 +47,7 @@ class TargetDetail:
     packages: list[Package]
     holds: list[PackageException]
     orders: list[NamedOrder]
-    repair: NeededRepair | None
+    today: TargetStory
 
     @property
     def others_on_hold(self) -> int:
@@ -121,5 +121,5 @@ def _detail(
         packages=review_store.waiting(tx, [agent.id for agent in active], target),
         holds=hold_list.of_target(tx, person.chosen, target_id, own, now),
         orders=order_history.page(tx, history, HISTORY)[0],
-        repair=next((one for one in repairs.needed(tx, [person.chosen]) if one.target_id == target_id), None),
+        today=story.by_id(tx, [person.chosen]).get(target_id, story.SOUND),
     )

@@ -103,8 +103,4 @@ def _targets(
 def _as_of_today(tx: Tx, one: Attempt, target: ReportTarget) -> ReportTarget:
     verdict = verdict_of(target)
     outdated = _IN_PATCH_STATUS - {"security_updates_left"} if _has_suspects(tx, one) else _IN_PATCH_STATUS
-    reasons = [reason for reason in verdict.reasons if reason.code not in outdated]
-    if reasons == verdict.reasons:
-        return target
-    level = reasons[0].entry.level if reasons else "success"
-    return replace(target, verdict=replace(verdict, level=level, reasons=reasons))
+    return replace(target, verdict=verdict.without(*outdated))

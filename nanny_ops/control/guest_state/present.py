@@ -1,10 +1,9 @@
 """The one item of each machine that needs attention, or whose failure nanny-ops has handled.
 
-Whether it is broken, or was rolled back by an admin, comes from its failure history, as at the gate. All else comes
-from its entry in the morning report.
+A machine that does not simply work has its story. An admin's rollback comes from the failure history, and all else
+from the machine's entry in the morning report.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Literal, get_args
@@ -12,20 +11,21 @@ from typing import Literal, get_args
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.control.guest_state import entries, repairs, undone_fixes
+from nanny_ops.control.guest_state import entries, undone_fixes
 from nanny_ops.control.guest_state.attempt import Mark
 from nanny_ops.control.guest_state.entries import Told
 from nanny_ops.control.guest_state.history import History
-from nanny_ops.control.guest_state.repairs import NeededRepair
 from nanny_ops.control.guest_state.store import Machine
 from nanny_ops.control.guest_state.undone_fixes import UndoneFixes
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import failure_history, held_versions
+from nanny_ops.control.patching.failure import condition, failure_history, held_versions, story
+from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.reports import wording
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.held_back import HOLDS, RELEASE_FIXES
 from nanny_ops.control.reports.results import Result
 from nanny_ops.control.reports.target_item import verdict_of
+from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
@@ -47,11 +47,16 @@ class State:
     at: datetime
     #: Keys for the events behind it. The item is seen once all of them are, so a new failure brings it back.
     causes: frozenset[str]
-    needs_repair: bool = False
+    condition: Condition = condition.WORKS
     #: The rollout or node maintenance of its attempt.
     parent_id: str = ""
     #: The pending security fixes for which it accounts.
     fixes: frozenset[str] = frozenset()
+
+    @property
+    def needs_repair(self) -> bool:
+        """Return whether it is broken, or may be."""
+        return self.condition.may_be_broken
 
     @property
     def rank(self) -> tuple[bool, int, float, str]:
@@ -71,9 +76,9 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         # The entry of a flawless patch tells only of this rollback, and would stay seen after the next one.
         if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
-    for repair in repairs.needed(tx, person.teams):
-        if machine := history.machines.by_id.get(repair.target_id):
-            found[machine.id] = _of_repair(machine, repair, found.get(machine.id))
+    for key, today in story.by_id(tx, person.teams).items():
+        if today.story and today.condition.needs_attention and (machine := history.machines.by_id.get(key)):
+            found[key] = _of_story(machine, today, today.story, found.get(key))
     excluded = left_alone.excluded(tx, person.teams, now)
     return {key: state for key, state in found.items() if state.needs_repair or key not in excluded}
 
@@ -82,10 +87,10 @@ def _is_settled(tx: Tx, told: Told) -> bool:
     """Return whether a check, a repair or the admin's word has ended a trouble without another patch."""
     attempt, entry, status = told
     own = failure_history.at(tx, attempt.machine.place)
-    if own.damage or own.loss or own.is_hopeless or entry.needs_repair:
+    if condition.of(own).needs_attention:
         return False
     if attempt.mark in {Mark.BROKEN, Mark.UNKNOWN}:
-        return own.placed_at >= attempt.at
+        return own.placed_at >= attempt.at and entry.end is None
     if attempt.mark == Mark.MISSED and (entry.is_excluded or entry.target.outcome == Outcome.EARLIER_FAILURE):
         return True
     looked_at = status.looked_at and datetime.fromisoformat(status.looked_at)
@@ -97,17 +102,10 @@ def _of_entry(told: Told) -> State:
     attempt, entry, _ = told
     item, verdict = own_item.brief(entry), verdict_of(entry.target)
     is_undone = attempt.mark == Mark.ROLLED_BACK
-    is_given_up = entry.held_back is not None and entry.held_back.tone == "bad"
     tone: Tone = "warn" if entry.needs_attention else "ok"
-    if (
-        is_given_up
-        or entry.needs_repair
-        or verdict.level in DOWN
-        or (attempt.mark == Mark.FAILED and item.tone == "bad")
-    ):
+    if verdict.level in DOWN or (attempt.mark == Mark.FAILED and item.tone == "bad"):
         tone = "bad"
-    is_restored = is_undone and not (entry.needs_repair or verdict.has_lasting_loss)
-    lines = list(_in_the_past(told, item.lines)) if is_restored and not entry.end else item.lines
+    lines = [story.RESTORED, *item.lines] if is_undone and not entry.end else item.lines
     if attempt.machine.is_stopped and is_undone:
         lines = ["It is stopped now.", f"After its patch: {lines[0]}", *lines[1:]]
     status = item.status
@@ -126,19 +124,9 @@ def _of_entry(told: Told) -> State:
         path=item.path or attempt.machine.path,
         at=attempt.at,
         causes=frozenset([event] if event else warnings or [item.status]),
-        needs_repair=entry.needs_repair,
         parent_id=attempt.parent_id,
         fixes=frozenset(entry.end.fixes if entry.end else fixes),
     )
-
-
-def _in_the_past(told: Told, lines: list[str]) -> Iterator[str]:
-    """Yield the lines on a rollback. The node has told the symptom in the present tense, which is no longer true."""
-    breakage = verdict_of(told.entry.target).breakage
-    symptom = breakage.lines()[:1] if breakage and breakage.what else []
-    yield "The rollback restored it."
-    for line in lines:
-        yield f"Before the rollback: {line}" if line in symptom else line
 
 
 def _of_undone(undone: UndoneFixes) -> State:
@@ -155,20 +143,22 @@ def _of_undone(undone: UndoneFixes) -> State:
     )
 
 
-def _of_repair(machine: Machine, repair: NeededRepair, told: State | None) -> State:
-    title, causes = f"{machine.name} needs repair", frozenset([f"{repair.order_id} {repair.since.isoformat()}"])
-    path = f"/console/orders/{repair.order_id}"
-    if told is not None and told.path == path:
-        return replace(told, tone="bad", causes=causes, needs_repair=True)
-    return State(
+def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | None) -> State:
+    """Return the item of a machine that needs attention; ``last`` is that of its last attempt."""
+    own, path = today.condition, f"/console/orders/{told.order_id}"
+    state = State(
         machine=machine,
         tone="bad",
-        title=title,
-        lines=[wording.line(repair.problem, wording.LONG_LINE)],
-        advice=repair.advice,
+        title=f"{machine.name} needs repair" if own.state == "needs_repair" else f"{machine.name}: {own.words}",
+        lines=[wording.line(line, wording.LONG_LINE) for line in told.facts()],
+        advice=told.next_step,
         path=machine.path,
-        at=repair.since,
-        causes=causes,
-        needs_repair=True,
-        parent_id=told.parent_id if told else "",
+        at=today.failed_at,
+        causes=frozenset([f"{told.order_id} {today.failed_at.isoformat()}"]),
+        condition=own,
     )
+    if last is None:
+        return state
+    if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
+        return replace(last, tone="bad", causes=state.causes, condition=own)
+    return replace(state, parent_id=last.parent_id, fixes=last.fixes)

@@ -7,14 +7,14 @@ from typing import Any, NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import OWN_PROBLEM
-from nanny_ops.control.guests import naming, notice
+from nanny_ops.control.guests import notice
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import held_versions, next_steps
+from nanny_ops.control.patching.failure import held_versions, patch_story
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -33,7 +33,7 @@ from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, with_rest
-from nanny_ops.protocol.verdict import CODES, TONES, UPGRADE_REMEDIES, TargetVerdict
+from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
 
 #: Kinds of events, and of orders, whose own words do not say what has happened.
 HAPPENED = {
@@ -144,19 +144,17 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     first = [detail.get("reason") or detail.get("error") or ""]
     kept = 0
     if patch and verdict and (verdict.breakage or verdict.marks()):
-        headlines = next_steps.headlines(tx, patch, verdict)
-        happened, first = happened + _but(verdict), [*headlines, *verdict.further()]
+        told = patch_story.of(tx, patch, verdict)
+        happened, first = happened + _but(verdict), told.facts()
         if patch.outcome in GOOD and patch.request_as(PatchSpec).verifies:  # its own outcome speaks only of updates
             happened = (
                 "health unknown after its patch" if verdict.level == "unknown" else "needs attention after its patch"
             )
-        if verdict.breakage:
-            kept = len(headlines)
-            lines = [] if patch.outcome == Outcome.ROLLED_BACK and next_steps.goes_on(tx, patch) else lines
+        kept = len(told.headlines()) if verdict.breakage else 0
+        if verdict.tone == "bad" and not _is_rolled_back_next(tx, record):
+            lines = [told.next_step, *lines] if patch.outcome in GOOD else [told.next_step]
         if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
-            loss = CODES["loss_stays"]
-            first = [loss.sentence, *(verdict.breakage.lines() if verdict.breakage else ()), verdict.lost_data()]
-            happened, lines, kept = "lost a function, which a rollback did not bring back", [loss.remedy], len(first)
+            happened = "lost a function, which a rollback did not bring back"
     first += explanation.lines(tx, patch.id) if patch else []
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
@@ -216,6 +214,11 @@ def _but(verdict: TargetVerdict) -> str:
     return f"{bare}; {', '.join(others)}" if others else bare
 
 
+def _is_rolled_back_next(tx: Tx, record: Record) -> bool:
+    step = rule.step_of(tx, record)
+    return step is not None and step_event.leads_to_rollback(tx, step)
+
+
 def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     """Return how an order has ended, and what it has found or done."""
     detail, kind = record["detail"], record["kind"].removesuffix(".ended")
@@ -227,7 +230,7 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     happened, lines = f"{noun} {ENDINGS.get(outcome) or f'failed ({_words(outcome)})'}", []
     is_patch = kind == "patch" and not detail.get("release")
     step = rule.step_of(tx, record)
-    if step is not None and step_event.leads_to_rollback(tx, step):
+    if _is_rolled_back_next(tx, record):
         lines = [ROLLS_BACK]
     elif is_patch and step is not None and step.result_as(PatchSummary).not_updated:
         happened = f"{noun} {ENDINGS[Outcome.PARTIAL]}"
@@ -261,9 +264,7 @@ def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
     for target in failed:
         verdict = rollout_verdict.of(target)
         patch = order_store.find(tx, target.orders.patch)
-        told = [*next_steps.headlines(tx, patch, verdict), *verdict.further()] if patch else verdict.lines()
-        guest = naming.in_command(tx, target.team_id, *target.place)
-        told.append(verdict.remedy(target.target, target.orders.patch, guest=guest))
+        told = patch_story.of_any(tx, patch, verdict, target.target).lines()
         lines += [f"{target.name}: {told[0]}", *told[1:]] if targets[1:] else told
     first = failed[0]
     happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"

@@ -17,10 +17,11 @@ from nanny_ops.control.reports import wording
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text
 from nanny_ops.protocol.text.clock import stamp
-from nanny_ops.protocol.text.shortening import shortened
 
 #: Items that the short form names, and the characters of each; Pushover takes 1,024 in all.
 SHORT_ITEMS, SHORT_LINE = 4, 160
+#: Characters of the advice in that form; a longer one is left out, since a cut one misleads.
+SHORT_ADVICE = 300
 #: Columns of a mail's text. A phone wraps it by itself, and would break wrapped lines a second time.
 UNWRAPPED = 900
 
@@ -109,15 +110,18 @@ def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
     troubles = [item for item in items if item.tone in {"bad", "warn"} or item.headlines]
     names = [f"{item.name} {item.status}" if item.status else item.name for item in troubles]
     lines = [f"- {name}. {''.join(item.lines[:1])}" for name, item in zip(names, troubles, strict=True)]
-    lines = lines[:SHORT_ITEMS]
+    lines = list(map(_cut, lines[:SHORT_ITEMS]))
     if troubles:  # each is cut by itself, so that a long one cannot push out the suspect
         first = troubles[0]
-        advice = [first.advice] if first.headlines and 0 < len(first.advice) <= SHORT_LINE else []  # a cut one misleads
-        lines[1:1] = [*first.lines[1 : first.headlines], *advice]
-    lines = [shortened(line.strip(), SHORT_LINE) for line in lines]
+        advice = [first.advice] if first.headlines and 0 < len(first.advice) <= SHORT_ADVICE else []
+        lines[1:1] = [*map(_cut, first.lines[1 : first.headlines]), *advice]
     lines += [f"and {len(troubles) - SHORT_ITEMS:,} more"] if troubles[SHORT_ITEMS:] else []
     last = [item for section in sections[-1:] for item in section.items[-1:] if item.tone == "plain"]
     return lines + [item.name for item in last if not (item.place or item.lines or item.status)]
+
+
+def _cut(line: str) -> str:
+    return line.strip() if len(line) <= SHORT_LINE else f"{line[: SHORT_LINE - 1]}…"
 
 
 @cache

@@ -2,15 +2,14 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.guests import naming
-from nanny_ops.control.patching.failure import held_suspects, held_versions
+from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
@@ -20,6 +19,7 @@ from nanny_ops.control.rollouts.store import rollout_plan_store, rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.schedules import work
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.report import ReportItem
@@ -30,6 +30,7 @@ HEADING = "Held back"
 #: What follows a halt, in place of the advice to resume.
 GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
 UNTIL_NEWER = "A newer version is installed as soon as there is one."
+UNTIL_REPAIRED = "It gets no updates until you repair it, which each run checks, or roll it back."
 RELEASE_FIXES = "Release each security fix that was not the reason for the rollback."
 HOLDS = "/console/holds"
 
@@ -113,14 +114,16 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     pending = {
         scope: rollout_plan_store.pending(tx, subject.team_id, scope) for scope in {row.scope for row in targets}
     }
-    found = HeldItems(of_targets=_stopped_and_broken(tx, subject, suspects))
+    stories = story.of_team(tx, subject.team_id)
+    found = HeldItems(of_targets=_stopped_and_broken(tx, subject, stories))
     found.damaged.update(found.of_targets)
     spared: dict[tuple[Version, str], list[str]] = {}
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
-        if request.by_hand and not (own.damage or own.loss or own.undone):  # its own line names what it has left
-            continue
+        today = stories.get(target.place, story.SOUND)
+        if request.by_hand and not (today.condition.may_be_broken or own.undone):
+            continue  # its own line names what it has left
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
         packages = [*packages, *_held_releases(tx, target, own)]
@@ -129,14 +132,14 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         of_own = [item for item in packages if (item.name, item.version) in own_held]
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
-        if own.damage:
-            found.damaged.add(key)
         named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or naming.of_host(target.name)
-        for item in _of_target(target, named, own, of_own, is_left_out=request.continues):
+        for item in _of_target(target, named, own, today.story, of_own, is_left_out=request.continues):
             found.of_targets[key] = item
-        if own.loss and not own.damage and own.lost_at < subject.started_at:
+        if condition.needs_repair_check(own):
             found.damaged.add(key)
-            found.losses[key] = _loss(target.name, named, own.loss, own.lost_at)
+        elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
+            found.damaged.add(key)
+            found.losses[key] = _of_story(target.name, today.condition.words, today.story)
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
@@ -145,10 +148,10 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     return found
 
 
-def _loss(name: str, named: str, loss: Damage, since: datetime) -> ReportItem:
-    lines = [loss.describe(since), "A rollback did not help, so it goes on getting its updates."]
-    advice = f"Find the cause, and repair it. If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
-    return ReportItem(name=name, status="needs repair", tone="bad", lines=lines, advice=advice)
+def _of_story(name: str, status: str, told: Story) -> ReportItem:
+    """Return the item of an earlier failure, whose headlines are no news and share one line."""
+    lines = [" ".join(told.headlines()), *told.notes]
+    return ReportItem(name=name, status=status, tone="bad", lines=lines, advice=told.next_step)
 
 
 def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedPackage]:
@@ -159,49 +162,48 @@ def _held_releases(tx: Tx, target: Target, own: FailureHistory) -> list[PlannedP
     return [PlannedPackage(name=one[0], old_version="", version=one[1]) for one in versions if one in offered]
 
 
-def _stopped_and_broken(tx: Tx, subject: Subject, suspects: Suspects) -> dict[tuple[str, str], ReportItem]:
+def _stopped_and_broken(
+    tx: Tx, subject: Subject, stories: dict[tuple[str, str], TargetStory]
+) -> dict[tuple[str, str], ReportItem]:
     """Return the items of broken guests that the plan has left out as stopped, since they may be unable to start."""
     left_out = results.intended(tx, subject)
     items = {}
-    for (scope, target), own in suspects.histories.items():
+    for (scope, target), today in stories.items():
         key = target_key.parse(target)
-        if not own.damage or not key.vmid:
+        if not (today.story and today.condition.may_be_broken and key.vmid):
             continue
         guest = proxmox_store.known_guest(tx, scope, int(key.vmid))
         if guest is None or left_out.get((target, guest.name)) != "stopped":
             continue
         named = naming.in_command(tx, subject.team_id, scope, target)
-        items[target, guest.name] = ReportItem(
-            name=guest.name,
-            status="not running, needs repair",
-            tone="bad",
-            lines=[own.damage.describe(own.broken_at)],
-            advice=f"Repair it, or roll it back. If it is to stay stopped, run 'nanny-ops guest exclude {named}'.",
-        )
+        item = _of_story(guest.name, f"not running, {today.condition.words}", today.story)
+        exclude = f"If it is to stay stopped, run 'nanny-ops guest exclude {named}'."
+        items[target, guest.name] = replace(item, advice=f"{item.advice} {exclude}")
     return items
 
 
 def _of_target(
-    target: Target, named: str, own: FailureHistory, held: list[PlannedPackage], *, is_left_out: bool
+    target: Target,
+    named: str,
+    own: FailureHistory,
+    told: Story | None,
+    held: list[PlannedPackage],
+    *,
+    is_left_out: bool,
 ) -> Iterator[ReportItem]:
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
     patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {named}'"
-    if own.is_hopeless and is_left_out:
-        lines = [f"Its last {counted(own.in_a_row, 'patch was', 'patches were')} rolled back, whatever was held back."]
-        advice = f"It gets no updates until you find the cause and {patch}; that has to install something."
-        yield ReportItem(name=target.name, status="left out", tone="bad", lines=lines, advice=advice)
-    elif own.damage:
-        is_told = own.damage.order_id in target.orders.ids()  # by the item of its failure in this report
+    if told and condition.is_given_up(own) and is_left_out:
+        yield _of_story(target.name, "left out", told)
+    elif told and condition.needs_repair_check(own):
+        is_told = told.order_id in target.orders.ids()  # by the item of its failure in this report
         if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
             return
-        lines = [own.damage.describe(own.broken_at)]
-        advice = "Repair it, or roll it back."
         if is_left_out:
-            advice = "It gets no updates until you repair it, which each run checks, or roll it back."
-        advice += f" If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
-        status = "left out" if is_left_out else "needs repair"
-        yield ReportItem(name=target.name, status=status, tone="bad", lines=lines, advice=advice)
+            yield _of_story(target.name, "left out", replace(told, outlook=UNTIL_REPAIRED))
+        else:
+            yield _of_story(target.name, condition.of(own).words, told)
     elif held:
         yield _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
 

@@ -9,7 +9,7 @@ from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, script_support
-from nanny_ops.control.patching.failure import failure_history, repair_check, undone_patch
+from nanny_ops.control.patching.failure import condition, repair_check, undone_patch
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -53,19 +53,13 @@ def check_before(
     if run.request.policy.mode != "apply":
         return None
     own = suspects_of(run).of(target.place)
-    if own.damage is not None:
+    if condition.needs_repair_check(own):
         if check is None:
-            spec = repair_check.with_probes(run.tx, own.damage, child.request_as(PatchSpec), machine.agent)
+            spec = repair_check.with_probes(run.tx, own, child.request_as(PatchSpec), machine.agent)
             # Without probes, the patch that follows in any case shows as much.
             if spec.dry_run_probes or run.request.continues:
                 return as_check(child.with_request(spec))
-        # A target that is tried again still has the check from before its harmful patch.
-        elif (
-            check.created_at >= own.placed_at
-            and repair_check.is_shown(run.tx, own.damage, check)
-            and not repair_check.stays_unknown(own.damage, [check, child])
-        ):
-            failure_history.repaired(run.tx, target.place, own.damage.order_id, run.now)
+        elif repair_check.record(run.tx, target.place, check, child, run.now):
             run.suspects = None
     ask_gate(run, machine)
     if check is None and _may_be_outdated(run, target, child):

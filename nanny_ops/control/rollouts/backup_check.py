@@ -9,7 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import backup_storage, forecast_protection, image, updater
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import condition, failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -30,7 +30,7 @@ def applies(run: Run, target: Target, child: StoredOrder) -> bool:
     # Without a snapshot, an updater runs only for an application that the admin has accepted.
     if policy.run_updaters and policy.accept_outside_data and updater.pending(status):
         return False
-    if failure_history.of(status).damage:
+    if condition.needs_repair_check(failure_history.of(status)):
         return False  # its check has to bring probes
     guest = proxmox_store.known_guest(run.tx, target.scope, child.vmid) if child.vmid else None
     if guest is None or not child.request_as(PatchSpec).backup_storage:

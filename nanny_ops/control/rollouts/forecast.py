@@ -15,7 +15,7 @@ from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
-from nanny_ops.control.patching.failure import held_versions, withholding
+from nanny_ops.control.patching.failure import condition, held_versions, withholding
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
@@ -107,7 +107,7 @@ class Planner:
             estimate_source="history" if has_history else "default",
             held_back=held,
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
-            needs_repair=self._suspects.of(place).damage is not None,
+            needs_repair=condition.of(self._suspects.of(place)).may_be_broken,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
             cautions=[*self._return(machine), *_cautions(known, packages or [])] if policy.mode == "apply" else [],
             lacks=self._lacks(machine),
@@ -135,9 +135,10 @@ class Planner:
         """Return why a target may fail for a reason that is known already."""
         own = self._suspects.of(machine.place)
         if refusal := self._gate.refusal(machine):
-            if own.is_hopeless:
+            if condition.is_given_up(own):
                 return f"{refusal} It is left out."
-            return f"{refusal} It is left out unless a check shows {'it' if own.damage else 'that member'} healthy."
+            broken = "it" if condition.needs_repair_check(own) else "that member"
+            return f"{refusal} It is left out unless a check shows {broken} healthy."
         if doubt := self._gate.doubt(machine):
             return doubt
         if (own.search.blamed or own.search.pool) and not self._suspects.holds_proven_cause(machine.place):

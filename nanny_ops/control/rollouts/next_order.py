@@ -7,6 +7,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
+from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import backup_check, lock, retry, transition, verification, version_limit
 from nanny_ops.control.rollouts import order as rollout_order
@@ -77,7 +78,7 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
     if _is_bound(run):
         child = rollout_order.restrict(run.tx, child, rollout_store.plan_of(run.tx, target)["packages"])
     # An admin may also have a try repeated; a guest that it has left broken needs the check of its repair first.
-    if target.orders.rounds and target.search and not progress.history(run, target).damage:
+    if target.orders.rounds and target.search and not condition.needs_repair_check(progress.history(run, target)):
         child, is_check = drafts.next_try(run, target, machine, child)
         if not child.request_as(PatchSpec).clone_only:
             child = _completed(run, target, machine, child)

@@ -10,7 +10,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching import caveats
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import Run, request_of
@@ -74,7 +74,7 @@ def targets(
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
     causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
     losses = {child.id: caveats.of(child).lost for child in caveats.patches_with_loss(tx, order.id)}
-    damaged = {place for place, history in failure_history.of_team(tx, order.team_id).items() if history.damage}
+    damaged = {place for place, own in condition.of_team(tx, order.team_id).items() if own.may_be_broken}
     same = ("ring", "name", "node", "state", "step", "outcome", "reason")
     return [
         RolloutTarget(

@@ -62,7 +62,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "guests": _parts(found.guests, {"running": "running"}),
         "updates": _parts(found.updates, UPDATES),
         "left alone": found.left_alone,
-        "orders in 24 h": _parts(found.orders, {}),
+        "orders in 24 h": _orders(found),
         "next run": _next_runs(found),
         "paused": ", ".join(found.paused),
         "to repair": first_of(found.to_repair, NAMED),
@@ -70,6 +70,11 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "held back": first_of([f"{name} ({first_of(on, NAMED)})" for name, on in found.held.items()], NAMED),
         "last 12 weeks": found.history,
     }
+
+
+def _orders(found: FleetOverview) -> str:
+    failed = found.orders.get("failed", 0) - found.rolled_back
+    return _parts(found.orders | {"failed": failed, "rolled_back": found.rolled_back}, {})
 
 
 def _next_runs(found: FleetOverview) -> str:

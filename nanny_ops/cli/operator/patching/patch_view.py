@@ -207,7 +207,9 @@ def _what(operation: PatchOperation) -> str:
 def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     """Return what to do; empty after a full success, or for an outcome that only newer releases know."""
     is_upgrade = operation.release_upgrade is not None
-    if verdict is not None and (verdict.marks() or (is_upgrade and operation.outcome in UPGRADE_REMEDIES)):
+    if verdict is not None and (
+        verdict.marks() or verdict.may_go_back or (is_upgrade and operation.outcome in UPGRADE_REMEDIES)
+    ):
         snapshot = operation.report.snapshot_name() if operation.report else None
         return verdict.remedy(operation.target, operation.id, snapshot, is_shown=True, is_upgrade=is_upgrade)
     if operation.outcome == Outcome.REFUSED:

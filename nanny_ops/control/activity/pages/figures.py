@@ -57,14 +57,15 @@ def _current(guests: GuestCounts) -> Figure:
 
 def conditions(fleet: Overview, guests: Sequence[Entry], machines: Sequence[Machine]) -> dict[str, tuple[str, str]]:
     """Return words and tone for each of some machines, by its id."""
-    entries, broken = {entry.guest.id: entry for entry in guests}, {state.machine.id for state in fleet.broken}
+    entries = {entry.guest.id: entry for entry in guests}
+    unwell = {one.machine.id: one.condition for one in (*fleet.states, *fleet.seen) if one.condition.needs_attention}
 
     def condition(key: str) -> tuple[str, str]:
         entry = entries.get(key)
         upkeep = entry.upkeep if entry else fleet.hosts.get(key)
         updates = guest_search.updates_of(upkeep) if upkeep else "unknown"
-        if key in broken:
-            return "needs repair", "bad"
+        if key in unwell:
+            return unwell[key].words, "bad"
         if entry and entry.status == "stopped":
             return "stopped", "plain"
         if upkeep and updates in {"security", "pending"}:

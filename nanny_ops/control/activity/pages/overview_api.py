@@ -38,6 +38,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             guests=dict(guests.statuses),
             updates={state: count for state, count in guests.updates.items() if state},
             orders=fleet.last_day,
+            rolled_back=fleet.rolled_back,
             next_runs=sorted(runs, key=lambda run: run.start),
             paused=[schedule.name for schedule in fleet.schedules if schedule.state == "paused"],
             left_alone=kept_by.names(guests.left_alone),

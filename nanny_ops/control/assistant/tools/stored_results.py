@@ -9,7 +9,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure import patch_story
 from nanny_ops.control.release_upgrades import table
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
@@ -35,7 +35,7 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
             continue
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
-            lines = [*next_steps.headlines(view.tx, order, verdict), *explanation.lines(view.tx, order.id)]
+            lines = [*patch_story.of(view.tx, order, verdict).lines(), *explanation.lines(view.tx, order.id)]
             found[target] = order, " ".join(lines)
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""

@@ -19,9 +19,10 @@ from nanny_ops.control.fleet.guest_search import Care, Entry, GuestQuery
 from nanny_ops.control.fleet.pages import chart as chart_pages
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
-from nanny_ops.control.guest_state import attempt, held, repairs
+from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure import story
 from nanny_ops.protocol.text.clock import stamp_optional
 
 router = make_router("/console/guests")
@@ -60,7 +61,7 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
             held.count_others(tx, shown, ChosenHolds(tx, visit.person.teams, visit.control.settings, visit.now)),
         )
     )
-    needed = await visit.control.database.read(lambda tx: repairs.needed(tx, visit.person.teams))
+    stories = await visit.control.database.read(lambda tx: story.by_id(tx, visit.person.teams))
     listed, choices = paging.of(shown, len(found)), guest_search.choices(entries, query)
     homes = Counter(entry.home for entry in found) if query.group else {}
     return visit.render(
@@ -69,7 +70,7 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
         care=care,
         patches=patches,
         on_hold=on_hold,
-        broken={repair.target_id for repair in needed},
+        conditions={key: today.condition for key, today in stories.items()},
         homes=homes,
         listed=listed,
         query=query,

@@ -24,6 +24,19 @@ def of(own: FailureHistory) -> Condition:
     return WORKS
 
 
+def needs_repair_check(own: FailureHistory) -> bool:
+    """Return whether a check has to show a target repaired before a schedule patches it or its partners.
+
+    A loss that has outlasted its rollback needs none, since no update is at fault.
+    """
+    return own.damage is not None
+
+
+def is_given_up(own: FailureHistory) -> bool:
+    """Return whether only an admin should patch a target again, even if it also needs repair."""
+    return own.is_hopeless
+
+
 def at(tx: Tx, place: Place) -> Condition:
     """Return the condition of one target."""
     return of(failure_history.at(tx, place))

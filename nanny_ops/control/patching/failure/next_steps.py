@@ -41,11 +41,6 @@ class Remainder:
     options: list[str]
 
 
-def headlines(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return the headlines of a verdict, and then the advice."""
-    return [*corrected(tx, patch, verdict).headlines(), *advice(tx, patch, verdict)]
-
-
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
     """Return a verdict without the node's suspect if tries have found the guilty version, which may be another."""
     is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven(tx, patch))

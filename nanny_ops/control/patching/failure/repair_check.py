@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
+from datetime import datetime
 
 import msgspec
 
@@ -12,6 +13,9 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
@@ -23,13 +27,14 @@ from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 
 
-def with_probes(tx: Tx, damage: Damage, spec: PatchSpec, agent: Agent | None) -> PatchSpec:
+def with_probes(tx: Tx, own: FailureHistory, spec: PatchSpec, agent: Agent | None) -> PatchSpec:
     """Return a spec whose dry run looks for what was lost.
 
     A page or a crash loop has no probe. For these the node compares the target with its state before the harmful patch.
     A node without that state still reports the abilities of the target.
     """
-    if agent is None or DRY_RUN_PROBES not in agent.features:
+    damage = own.damage
+    if damage is None or agent is None or DRY_RUN_PROBES not in agent.features:
         return spec
     probes = [*msgspec.convert(damage.probes, list[Probe]), *damage.own_probes]
     probes += [probe for probe in spec.probes if probe.kind in STATELESS and probe not in probes]
@@ -47,7 +52,19 @@ def _can_look(tx: Tx, damage: Damage, agent: Agent) -> bool:
     return patch is not None and not patch_upgrade.is_upgrade(patch) and carried_baseline.can_check(tx, patch, agent)
 
 
-def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
+def record(tx: Tx, place: Place, check: StoredOrder, patch: StoredOrder, now: datetime) -> bool:
+    """Record the repair if the dry run before a patch has shown it; return whether it has."""
+    own = failure_history.at(tx, place)
+    # A target that is tried again still has the check from before its harmful patch.
+    if own.damage is None or check.created_at < own.placed_at:
+        return False
+    if not _is_shown(tx, own.damage, check) or _stays_unknown(own.damage, [check, patch]):
+        return False
+    failure_history.repaired(tx, place, own.damage.order_id, now)
+    return True
+
+
+def _is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
     """Return whether a dry run has shown a target repaired; a repository that does not answer is no objection."""
     if check.outcome not in (*GOOD, Outcome.PARTIAL):
         return False
@@ -66,7 +83,7 @@ def is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
     return _was_rolled_back(tx, damage, check) or _is_behind_patch(tx, damage, check)
 
 
-def stays_unknown(damage: Damage, orders: Iterable[StoredOrder]) -> bool:
+def _stays_unknown(damage: Damage, orders: Iterable[StoredOrder]) -> bool:
     """Return whether a target's health is unknown, and none of some orders has a probe that could tell it."""
     return damage.is_health_unknown and not any(order.request_as(PatchSpec).probes for order in orders)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
+from datetime import datetime
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
@@ -11,15 +12,17 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, failure_history, held_versions, search_summary, way_back
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.control.patching.failure.way_back import WayBack
+from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.search import HeldVersion
+from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import CODES, WAY_BACK, Breakage, TargetVerdict
 
 RESTORED = "The rollback restored it."
+MENDED = "It needs no repair any more."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -29,6 +32,8 @@ class TargetStory:
     name: str = ""
     condition: Condition = condition.WORKS
     story: Story | None = None
+    #: When a patch has last added to the failure that the story tells.
+    failed_at: datetime = EPOCH
 
 
 #: A target of which no failure is known.
@@ -78,8 +83,18 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
     )
 
 
+def search_by_hand(named: str) -> str:
+    """Return the next step after a search that has found no cause; ``named`` stands for the target in a command."""
+    return f"Find the cause, hold that package, and run 'nanny-ops patch {named}'."
+
+
 def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory]) -> dict[Place, TargetStory]:
-    ways = way_back.of_patches(tx, {place: own.damage.order_id for place, own in histories.items() if own.damage})
+    patches = {
+        place: HarmfulPatch(own.damage.order_id, own.damage.known_verdict, own.damaged_at)
+        for place, own in histories.items()
+        if own.damage
+    }
+    ways = way_back.of_patches(tx, patches)
     found = {}
     for place, own in histories.items():
         if not own.is_open:
@@ -87,20 +102,23 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             continue
         named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
         story: Story | None
-        if own.damage is not None:
+        if own.damage is not None and own.damage.has_outlasted_rollback:
+            story = _of_loss(own, own.damage, named)
+        elif own.damage is not None:
             story = _of_damage(own, own.damage, ways[place], place[1], named)
         elif own.loss is not None:
             story = _of_loss(own, own.loss, named)
         else:
             story = _of_working(own, named)
-        found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story)
+        failed_at = own.lost_at if own.loss and not own.damage else own.broken_at
+        found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story, failed_at=failed_at)
     return found
 
 
 def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, named: str) -> Story:
     verdict = damage.known_verdict
     if not (way.snapshot or way.has_backup):
-        verdict = replace(verdict, reasons=[reason for reason in verdict.reasons if reason.code not in WAY_BACK])
+        verdict = verdict.without(*WAY_BACK)
     story = _of_stored(damage, verdict)
     patch = f"nanny-ops patch {named}"
     if way.is_taken and not verdict.reason(Outcome.ROLLED_BACK, Outcome.ROLLBACK_FAILED):
@@ -112,6 +130,7 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
         story,
         cause=story.cause or _cause(own),
         held=_held(own),
+        notes=[*story.notes, _unrepaired(own.damaged_at)],
         next_step=step,
         way_back=f"nanny-ops snapshot rollback {way.snapshot}" if way.snapshot and verdict.may_go_back else "",
     )
@@ -123,8 +142,8 @@ def _of_loss(own: FailureHistory, loss: Damage, named: str) -> Story:
         summary=CODES["loss_stays"].sentence,
         cause="",
         held=_held(own),
-        notes=[],
-        outlook="" if own.is_hopeless else "A rollback did not help, so it goes on getting its updates.",
+        notes=[_unrepaired(loss.since or own.lost_at)],
+        outlook="" if own.damage or own.is_hopeless else "It goes on getting its updates.",
         next_step=f"{CODES['loss_stays'].remedy} {_accept(named)}",
     )
 
@@ -133,6 +152,10 @@ def _of_stored(damage: Damage, verdict: TargetVerdict) -> Story:
     if damage.verdict is None:
         return Story(order_id=damage.order_id, symptom=damage.text)
     return of_verdict(damage.order_id, verdict)
+
+
+def _unrepaired(since: datetime) -> str:
+    return f"No check has shown a repair since its patch of {since:%Y-%m-%d}."
 
 
 def _accept(named: str) -> str:
@@ -164,7 +187,7 @@ def _of_working(own: FailureHistory, named: str) -> Story | None:
     if own.is_half_installed:
         return replace(story, next_step=f"Remove the cause; '{patch} --repair' then finishes the installation.")
     if own.search.pool and own.search.has_given_up:
-        return replace(story, next_step=f"Find the cause, hold that package, and run '{patch}'.")
+        return replace(story, next_step=search_by_hand(named))
     if not held:
         return replace(story, outlook="Its next patch tries again.")
     return replace(story, outlook="It gets all other updates, and a newer version as soon as there is one.")

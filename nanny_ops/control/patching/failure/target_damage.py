@@ -7,6 +7,7 @@ from typing import Any, Self
 
 from nanny_ops.control.patching.options import UNIT
 from nanny_ops.protocol.logic import health
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import Abilities, PatchReport, ServiceChange
 from nanny_ops.protocol.probe import MAX_PROBES, STATELESS, Probe
 from nanny_ops.protocol.verdict import TargetVerdict, VerdictReason
@@ -38,6 +39,8 @@ class Damage:
     #: The verdict behind the text, and the end of its patch; None if a release before 0.7.0 has stored it.
     verdict: TargetVerdict | None = None
     since: datetime | None = None
+    #: Whether a rollback has worked, and has not brought the function back.
+    has_outlasted_rollback: bool = False
 
     @classmethod
     def of(
@@ -62,7 +65,8 @@ class Damage:
             failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
             own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
             is_health_unknown=any(report.watch and report.watch.result == "unknown" for report in reports),
-            verdict=replace(verdict, search=None),
+            verdict=verdict,
+            has_outlasted_rollback=reports[-1].end == StepEnd.LOSS_STAYS,
         )
 
     @property
@@ -97,10 +101,6 @@ class Damage:
             is_health_unknown=self.is_health_unknown or later.is_health_unknown,
             verdict=later.verdict if self.is_only_doubt and not later.is_only_doubt else self.verdict,
         )
-
-    def describe(self, broken_at: datetime) -> str:
-        """Return its text as a quotation, since that speaks of the night of the patch as the present."""
-        return f'No check has shown a repair since its patch of {broken_at:%Y-%m-%d}, which reported: "{self.text}"'
 
     def has_abilities_back(self, report: PatchReport) -> bool:
         """Return whether a report has all abilities that were lost; that needs no baseline, and holds on any node."""

@@ -18,7 +18,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.patching import review as patch_review
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -134,7 +134,7 @@ def _offers(tx: Tx, visit: Visit, guests: Guests, widest: RolloutPlan) -> dict[s
         "applications": sorted({item.name for status in statuses.values() for item in status.application_statuses}),
         "has_images": bool(images),
         "outside": sorted(outside),
-        "needs_repair": bool(only_id and failure_history.of(statuses.get(places[0])).damage),
+        "needs_repair": bool(only_id) and condition.at(tx, places[0]).may_be_broken,
         "patched": len(targets),
         "unscheduled": [guest.name for guest in patched if guest.id in omitted],
     }

@@ -8,7 +8,14 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
-from nanny_ops.control.patching.failure import failure_history, held_suspects, held_versions, next_steps, search_summary
+from nanny_ops.control.patching.failure import (
+    failure_history,
+    held_suspects,
+    held_versions,
+    next_steps,
+    patch_story,
+    story,
+)
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import arrears, images, results
@@ -25,7 +32,6 @@ from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
-from nanny_ops.protocol.search import STOPS
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, TargetVerdict
@@ -45,8 +51,6 @@ FIXES_LEFT = ("security_updates_left", "left_for_node")
 _LEFT = ("security_updates_left", "updates_withheld")
 #: Why a patch leaves the suspect of another target: it is held, or the canary has gone without it.
 _SPARED = frozenset({"exception", "excluded", "untested", "newer_than_tested"})
-#: The reasons that tell how to take a broken guest back.
-_WAY_BACK = ("state_outside", "restorable")
 #: What a target's item of pending updates comes to, by its status.
 PENDING = {
     "security updates": "security updates pending",
@@ -270,53 +274,29 @@ def page_of(row: UpkeepRow) -> str:
 def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportItem:
     """Return the item of a target that is degraded, unknown or failed; ``proposed`` are orders with a hold."""
     verdict, is_undone = verdict_of(item), item.result == Result.ROLLED_BACK
-    patch = order_store.find(tx, item.order_id) if verdict.breakage else None
-    report = restored(patch_store.report_of(tx, item.order_id) or {})
-    guest = status_update.guest_in_command(tx, order_store.find(tx, item.order_id))
-    advice = verdict.remedy(item.target, item.order_id, report.snapshot_name(), guest=guest)
-    verdict, last = _split(verdict)
-    first, further, explained = verdict.headlines(), verdict.further(), explanation.lines(tx, item.order_id)
-    # The order has the other updates, and the next step their number.
+    patch = order_store.find(tx, item.order_id)
+    # The order has the other updates, and the outlook their number.
     undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
-    if patch is not None and patch.kind == "patch":
-        first = next_steps.headlines(tx, patch, verdict)
-        if is_undone and verdict.level not in DOWN:
-            first = first[1:]  # its status says that it was rolled back
-            if next_steps.goes_on(tx, patch):  # there is nothing to do
-                lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
-                advice, undone = f"It runs as before{lacks}.", []
-                if next_steps.is_superseded(tx, patch):
-                    advice = "The rollback restored it."
-    if is_undone or (verdict.search and verdict.search.rollbacks):
-        advice = f"{advice} {after_tries.intake_advice([report])}".strip()
+    told, state = patch_story.of_any(tx, patch, verdict, item.target), ""
+    if patch is not None and is_undone and told.is_restored and verdict.breakage:
+        told = replace(told, summary="")  # its status says that it was rolled back
+        if next_steps.is_superseded(tx, patch):
+            state, undone = story.RESTORED, []
+        elif next_steps.goes_on(tx, patch):
+            lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
+            state, undone = f"It runs as before{lacks}.", []
+    advice = [state, told.next_step]
     if item.order_id in proposed:
-        advice += " 'nanny-ops hold proposals' shows how to hold the suspect back."
+        advice.append("'nanny-ops hold proposals' shows how to hold the suspect back.")
+    first = [*told.headlines(), *explanation.lines(tx, item.order_id)]
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
     return replace(
-        item_of(item, *first, *explained, *last, *further, *undone),
+        item_of(item, *first, *told.notes, *undone),
         status=item.result if status == "failed" else status,
-        advice=advice,
-        headlines=len(first) + len(explained) if verdict.breakage else 0,
+        advice=" ".join(filter(None, advice)),
+        headlines=len(first) if verdict.breakage else 0,
         suspect=verdict.breakage.suspect if verdict.breakage else "",
     )
-
-
-def _split(verdict: TargetVerdict) -> tuple[TargetVerdict, list[str]]:
-    """Take the way back and the sum of all tries out of a failure's headlines, and return them as lines.
-
-    A chat message cuts headlines, and must not show a command without what that destroys.
-    """
-    lines = [reason.describe() for reason in verdict.reasons if reason.code in _WAY_BACK]
-    verdict = replace(verdict, reasons=[reason for reason in verdict.reasons if reason.code not in _WAY_BACK])
-    record = verdict.search
-    if record is None or verdict.reason("loss_stays"):  # that reason has the sum
-        return verdict, lines
-    if record.rollbacks > 1 or (record.rollbacks and verdict.discarded_seconds is None):
-        verdict = replace(verdict, discarded_seconds=None)
-        lines.append(search_summary.lost_data(record))
-    if verdict.level not in DOWN:
-        lines += [STOPS.get(record.stop, ""), record.detail]
-    return verdict, lines
 
 
 def _warnings(item: ReportTarget, chosen: Held, days: int, held: Collection[str]) -> Iterator[ReportItem]:

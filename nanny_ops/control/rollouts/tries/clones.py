@@ -7,7 +7,7 @@ from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import clone_try, failure_history
+from nanny_ops.control.patching.failure import clone_try, condition, failure_history
 from nanny_ops.control.patching.failure.search import evidence
 from nanny_ops.control.patching.failure.search.pool import Version, excepting
 from nanny_ops.control.patching.failure.search.state import Clones
@@ -32,7 +32,7 @@ MAX_CLONES = 20
 def begin(run: Run, target: Target, patch: StoredOrder) -> bool:
     """Let the tries after a failed patch run on clones if they can; return whether they do."""
     own = progress.history(run, target)
-    if not target_key.parse(target.target).is_container or not own.search.pools or own.is_hopeless:
+    if not target_key.parse(target.target).is_container or not own.search.pools or condition.is_given_up(own):
         return False
     changes = [one for one in failure_history.tried(run.tx, patch) if one.action not in GONE]
     versions = excepting(((one.name, one.version) for one in changes), evidence.dependencies(changes))

@@ -70,7 +70,7 @@ def test_the_cli_accepts_a_loss_but_not_in_a_dry_run() -> None:
 def test_the_page_of_the_guest_is_marked_until_its_loss_is_accepted(sim: SimulatedFleet, console: TestClient) -> None:
     guest = sim.database.read_now(lambda tx: proxmox_store.known_guest(tx, "home", 110))
     page = f"/console/guests/{guest.id}"
-    assert "It needs repair" in console.get(page).text
+    assert "<strong>Needs repair</strong>" in console.get(page).text
     assert 'name="accept_loss"' in console.get(f"{page}/patch").text
     submit(console, f"{page}/patch", f"{page}/patch", accept_loss="true")
     assert "needs repair" not in console.get(page).text

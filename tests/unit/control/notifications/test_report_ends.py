@@ -9,7 +9,7 @@ import pytest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps
+from nanny_ops.control.patching.failure import patch_story
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
@@ -139,7 +139,7 @@ def test_neither_the_status_nor_an_order_keeps_a_disproved_suspect(site: Site) -
 
     def shown(tx: Tx) -> list[str]:
         patches = [order_store.find(tx, one.order_id) for one in tries]
-        return [" ".join(next_steps.headlines(tx, patch, patch_verdict.of(patch))) for patch in patches]
+        return [" ".join(patch_story.of(tx, patch, patch_verdict.of(patch)).headlines()) for patch in patches]
 
     for text in fleet.database.read_now(shown):
         assert "No module named" in text
@@ -152,8 +152,8 @@ def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
     night(site, fleet)
     first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
     patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
-    lines = fleet.database.read_now(lambda tx: next_steps.headlines(tx, patch, patch_verdict.of(patch)))
-    assert lines[-1] == "The cause is shop 2, proven by tries on the guest."
+    lines = fleet.database.read_now(lambda tx: patch_story.of(tx, patch, patch_verdict.of(patch)).headlines())
+    assert lines[-2] == "The cause is shop 2, proven by tries on the guest."
     assert "Suspect" not in " ".join(lines)
 
 

@@ -7,8 +7,7 @@ from functools import partial
 import pytest
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.guest_state import repairs
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, story
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.dependency import ClientResult, Connection
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -130,16 +129,17 @@ def test_a_loss_that_stays_is_listed_until_it_ends(database: Database, now: date
             report = replace(found.report, end=StepEnd.LOSS_STAYS, suspects=[], service_changes=[FAILED])
             return replace(found, outcome="rollback_failed", report=report)
 
-    fleet, listed = LosesByItself(database, now), partial(repairs.needed, team_ids=[TEAM])
+    fleet, listed = LosesByItself(database, now), partial(story.at, team_id=TEAM, place=("c", "lxc:100"))
     fleet.shop.broken_by = {("shop", 2)}
     night(fleet)
     fleet.publish("a")
     fleet.run(7 * DAY)
-    (repair,) = database.read_now(listed)
-    assert (FAILED.text in repair.problem, fleet.pending()) == (True, {})
+    today = database.read_now(listed)
+    assert today.condition.state == "needs_repair"
+    assert (FAILED.text in today.story.symptom, fleet.pending()) == (True, {})
     if is_accepted:
         database.write_now(lambda tx: failure_history.accept_loss(tx, ("c", "lxc:100"), fleet.now))
     else:
         fleet.is_back = True
         fleet.order("shop")
-    assert database.read_now(listed) == []
+    assert database.read_now(listed).condition.state == "works"
