@@ -56,7 +56,7 @@ def etc(plane: PlaneMachine) -> dict[Path, bytes]:
 
 def test_a_new_machine_gets_each_secret_with_its_rights(old: PlaneMachine, new: PlaneMachine) -> None:
     (old.root / "etc/credstore").mkdir(0o700)
-    (old.root / "etc/credstore/nanny-ops.secret-key").write_text("k" * 40)
+    (old.root / "etc/credstore/nanny-ops.secret-key").write_text((old.data / "secret.key").read_text())
     (old.root / "ssh-key").write_text("for playbooks")
     add_setting(old, f'playbook_ssh_key_file = "{old.root}/ssh-key"')
     (old.etc / "playbook-vault-password").write_text("for the vault")
