@@ -12,10 +12,25 @@ Severity = Literal["info", "success", "warning", "failure"]
 DeliveryStatus = Literal["pending", "sent", "failed"]
 Url = Annotated[str, MinLen(1), MaxLen(2000)]
 Secret = Annotated[str, MinLen(16), MaxLen(256)]
+Word = Annotated[str, MaxLen(256)]
 Rules = Annotated[list[NotificationRule], MinLen(1), MaxLen(8)]
 Patterns = Annotated[list[Annotated[str, MaxLen(64)]], MaxLen(50)]
 #: The type of a target that gets no messages, but regular calls.
 HEARTBEAT = "heartbeat"
+
+
+@dataclass(frozen=True, kw_only=True)
+class MailSettings:
+    """Recipients, separated by commas, and the SMTP server as ``HOST`` or ``HOST:PORT``; the rest may be empty."""
+
+    recipients: Annotated[str, MaxLen(1000)]
+    server: Word
+    user: Word = ""
+    password: Word = field(default="", repr=False)
+    #: By default the user if that is an address, else the first recipient.
+    sender: Word = ""
+    #: By default ``tls`` on port 465, ``none`` on loopback, else ``starttls``.
+    security: Word = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -25,7 +40,9 @@ class NotificationRequest:
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
     name: str
-    url: Url = field(repr=False)
+    url: Url | None = field(default=None, repr=False)
+    #: In place of ``url``.
+    mail: MailSettings | None = None
     #: Generated if omitted.
     secret: Secret | None = field(default=None, repr=False)
     rules: Rules = field(default_factory=lambda: ["failures"])
@@ -45,6 +62,8 @@ class NotificationChange:
     __pydantic_config__: ClassVar[dict[str, str]] = {"extra": "forbid"}
 
     url: Url | None = field(default=None, repr=False)
+    #: In place of ``url``.
+    mail: MailSettings | None = None
     secret: Secret | None = field(default=None, repr=False)
     rules: Rules | None = None
     events: Patterns | None = None
@@ -74,6 +93,8 @@ class NotificationTarget:
     recipients: list[str] = field(default_factory=list)
     #: Only in the response to the request that generated it.
     secret: str | None = field(default=None, repr=False)
+    #: Only in the response to a change: whether the URL, the mail settings or the secret are now others.
+    endpoint_changed: bool = False
     #: What to set in the monitor of a heartbeat; a warning for a webhook that has the URL of a monitor.
     advice: str = ""
 

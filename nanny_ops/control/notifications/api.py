@@ -12,6 +12,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.state import Control, State
+from nanny_ops.protocol.logic import mail_account
 from nanny_ops.protocol.notification import (
     HEARTBEAT,
     DeliveryStatus,
@@ -33,16 +34,19 @@ async def create_notification_target(
 ) -> NotificationTarget:
     """Add a target. The URL is never shown again, and a generated secret only here. Needs the role admin."""
     person.team_for("admin", named=body.team_id)
-    endpoint = await sender.check(body.url, is_heartbeat=body.heartbeat)
+    endpoint = await sender.check(mail_account.url_of(body), is_heartbeat=body.heartbeat)
     return await control.database.write(
         lambda tx: notification_target.create(tx, person, body, endpoint, control.clock())
     )
 
 
 @router.get("")
-async def list_notification_targets(person: AsPerson, control: Control, paging: Paging) -> Listed[NotificationTarget]:
-    """List targets by name."""
+async def list_notification_targets(
+    person: AsPerson, control: Control, paging: Paging, name: str = ""
+) -> Listed[NotificationTarget]:
+    """List targets by name; ``name`` selects those with exactly that name."""
     rows = await control.database.read(lambda tx: notification_store.of_teams(tx, person.teams))
+    rows = [row for row in rows if name in ("", row.name)]
     shown = rows[paging.offset : paging.offset + paging.limit]
     return paging.of(
         await control.database.read(lambda tx: [notification_target.to_response(tx, row) for row in shown]), len(rows)
@@ -63,7 +67,8 @@ async def change_notification_target(
 ) -> NotificationTarget:
     """Change a target. Needs the role admin."""
     row = await control.database.read(lambda tx: notification_target.writable(tx, person, target))
-    endpoint = await sender.check(body.url, is_heartbeat=row.type == HEARTBEAT) if body.url else None
+    url = mail_account.url_of(body)
+    endpoint = await sender.check(url, is_heartbeat=row.type == HEARTBEAT) if url else None
     changed = await control.database.write(
         lambda tx: notification_target.change(tx, person, target, body, endpoint, control.clock())
     )

@@ -47,7 +47,7 @@ def create(
         raise RecordExists(f"A target named '{request.name}' exists; change it or choose another name.", field="name")
     if len(names) >= MAX_TARGETS:
         raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
-    if request.heartbeat and request.rules == NotificationRequest(name="", url="").rules:  # none were given
+    if request.heartbeat and request.rules == NotificationRequest(name="").rules:  # none were given
         request = replace(request, rules=[])
     target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, endpoint.type, created_at=now)
     notification_store.add(tx, target)
@@ -62,7 +62,10 @@ def change(
     target = writable(tx, person, key)
     fields = ", ".join(name for name, value in vars(request).items() if value is not None)
     audit.note(tx, "notification.change", target.id, now, target.team_id, fields=fields)
-    return _apply(tx, target, request, endpoint)
+    before = _content(tx, target)
+    changed = _apply(tx, target, request, endpoint)
+    # Only a real change compares: a dry one would let an admin guess a stored password without a trace.
+    return replace(changed, endpoint_changed=_content(tx, visible(tx, person, target.id)) != before)
 
 
 def retry(tx: Tx, person: Person, key: str, now: datetime) -> NotificationTarget:
@@ -100,7 +103,7 @@ def writable(tx: Tx, person: Person, key: str) -> Target:
 
 def endpoint_of(tx: Tx, target: Target) -> Endpoint:
     """Decrypt a target's URL and secret. Raises Conflict."""
-    content = secret_box.unseal(tx, PURPOSE, target.id, bytes.fromhex(target.sealed))
+    content = _content(tx, target)
     if content is None:
         raise Conflict("The URL was encrypted with another secret_key; set the URL again.")
     return Endpoint(target.type, target.address, *json.loads(content))
@@ -137,6 +140,10 @@ def record_test(tx: Tx, target_id: str, error: str, now: datetime) -> None:
     """Store the result of a test, so that lists show whether a target works."""
     if (target := notification_store.get(tx, target_id)) is not None:
         notification_store.change(tx, target, last_error=error, last_sent_at=target.last_sent_at if error else now)
+
+
+def _content(tx: Tx, target: Target) -> bytes | None:
+    return secret_box.unseal(tx, PURPOSE, target.id, bytes.fromhex(target.sealed))
 
 
 def _advice(tx: Tx, target: Target) -> str:

@@ -2,10 +2,11 @@
 
 import ipaddress
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.notification import MailSettings, NotificationChange, NotificationRequest
 
 #: Apprise's word and the usual port of each kind of encryption.
 SECURITY = {"starttls": ("starttls", 587), "tls": ("ssl", 465), "none": ("insecure", 25)}
@@ -14,17 +15,8 @@ _SERVER = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*|\[[0-9A-Fa-f:]+\])(?:
 
 
 @dataclass(frozen=True, kw_only=True)
-class MailAccount:
-    """Recipients, separated by commas, and the SMTP server as ``HOST`` or ``HOST:PORT``; the rest may be empty."""
-
-    recipients: str
-    server: str
-    user: str = ""
-    password: str = field(default="", repr=False)
-    #: By default the user if that is an address, else the first recipient.
-    sender: str = ""
-    #: A key of ``SECURITY``; by default ``tls`` on port 465, ``none`` on this machine, else ``starttls``.
-    security: str = ""
+class MailAccount(MailSettings):
+    """Mail settings that can be written as a URL."""
 
     def to_url(self) -> str:
         """Return the URL. Raises ValidationFailed."""
@@ -44,6 +36,15 @@ class MailAccount:
         # With `smtp`, Apprise does not replace the server by what it knows of the provider.
         query = {"from": sender, "to": ",".join(recipients), "mode": mode, "smtp": match["host"].strip("[]")}
         return f"mailto://{login}{match['host']}:{match['port'] or port}?{urlencode(query, quote_via=quote)}"
+
+
+def url_of(request: NotificationRequest | NotificationChange) -> str:
+    """Return the URL that a request gives as such or as mail settings; empty for neither. Raises ValidationFailed."""
+    if request.mail is None:
+        return request.url or ""
+    if request.url:
+        raise _invalid("mail", "give either url or mail.")
+    return MailAccount(**vars(request.mail)).to_url()
 
 
 def from_url(url: str) -> MailAccount | None:

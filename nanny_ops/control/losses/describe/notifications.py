@@ -60,9 +60,9 @@ def _endpoint(context: Context, row: Target, request: NotificationChange) -> Fou
     old = notification_target.endpoint_of(context.tx, row)
     if request.secret and old.secret:
         yield Loss(code="secret", text=f"The secret that signs the messages of {row.name} is replaced.", asks=False)
-    if not request.url:
+    if not (url := mail_account.url_of(request)):
         return
-    account = mail_account.from_url(request.url)
+    account = mail_account.from_url(url)
     recipients = notification_target.to_response(context.tx, row).recipients
     if gone := dropped(recipients, account.recipients.split(", ") if account else []):
         yield Loss(code="recipients", text=f"{row.name} no longer writes to {named(gone, 'recipient')}.", names=gone)
