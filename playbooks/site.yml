@@ -1,5 +1,5 @@
 ---
-# A control plane and agents that trust it, in one run; a second one changes nothing.
+# A control plane, agents that trust it, and their schedules, in one run; a second one changes nothing.
 #
 #   ansible-playbook playbooks/site.yml --inventory site-inventory.yml \
 #     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.7.0.tar \
@@ -9,6 +9,8 @@
 # That policy allows patches, with only the scripts that came with the agent.
 # The inventory has one host in the group control_plane, and those that get an agent in the group nodes. Those of them
 # that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
+# The control plane's host may have the lists site_notifications, site_exclusions, site_holds and site_schedules. Each
+# item has the options of the module nanny.ops.notification, guest_exclusion, hold or schedule.
 - name: Control plane
   hosts: control_plane
   gather_facts: false
@@ -72,3 +74,45 @@
         control_plane_token: "{{ site_plane.control_plane_token }}"
       when: site_plane.control_plane_token is defined
       run_once: true
+
+- name: Notifications, exclusions, holds and schedules
+  hosts: control_plane
+  gather_facts: false
+  vars:
+    site_items: >-
+      {{ site_notifications | default([]) + site_exclusions | default([])
+         + site_holds | default([]) + site_schedules | default([]) }}
+    control_plane_ca_file: >-
+      {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem') if control_plane_ca_certificate else '' }}
+    control_plane_token_name: set-up
+    control_plane_token_scopes: [read, patch, admin]
+    control_plane_token_is_change: false
+  tasks:
+    - name: End if the inventory has none
+      ansible.builtin.meta: end_host
+      when: site_items | length == 0
+
+    - name: Create a token for this play
+      ansible.builtin.include_role:
+        name: nanny.ops.control_plane
+        tasks_from: token
+
+    - name: Use the token
+      vars:
+        site_has_token: "{{ not ansible_check_mode or query('env', 'NANNY_TOKEN', 'NANNY_OPS_TOKEN') is any }}"
+      block:
+        - name: Say what check mode leaves out
+          ansible.builtin.debug:
+            msg: Check mode creates no token. Set NANNY_TOKEN to compare notifications, exclusions, holds and schedules.
+          when: not site_has_token
+
+        - name: Set what the inventory lists
+          ansible.builtin.include_tasks: tasks/set_up.yml
+          when: site_has_token
+      always:
+        - name: Revoke the token of this play
+          ansible.builtin.include_role:
+            name: nanny.ops.control_plane
+            tasks_from: token_end
+          vars:
+            control_plane_url: "{{ control_plane_address }}"

@@ -31,6 +31,8 @@ provisioner:
         agent_package: "{{ agent_debs[plane_version] }}"
         agent_policy: {own_scripts: []}
         agent_settings: {metrics_interval: 10, proxmox_interval: 30}
+        site_holds: [{package: not-installed, reason: a test, scope: guest, guest: "101"}]
+        site_notifications: [{name: me, enabled: false, mail: {to: you@example.com, server: localhost}}]
         proxmox_access_look: [backup_age]
         proxmox_access_jobs: [snapshots, power]
         proxmox_access_token_days: 90

@@ -11,8 +11,8 @@ from nanny_ops.control.http import user_agent
 from nanny_ops.protocol.logic import careful, newer_fields
 from tests.support import request_fields
 
-#: No client has a default for these: they are another way to say when a schedule runs, a rollback, a second factor.
-ONLY_IF_GIVEN = {"time", "time_zone", "duration_seconds", "blackouts", "careful", "snapshot", "code"}
+#: No client has a default for these: another way to give a schedule's time or a URL, a rollback, a second factor.
+ONLY_IF_GIVEN = {"time", "time_zone", "duration_seconds", "blackouts", "careful", "snapshot", "code", "mail"}
 
 
 class Gained(NamedTuple):

@@ -17,12 +17,14 @@ action_groups:
     - cve_info
     - enrollment_token
     - enrollment_token_info
+    - guest_exclusion
     - guest_info
     - hold
     - hold_info
     - image_info
     - investigation
     - investigation_info
+    - notification
     - operation
     - operation_info
     - order

@@ -109,6 +109,8 @@ ENROLLMENT = ("name", "max_uses", "expires_in", "ranges", "tags", "team_id")
 OWN = ("name", "kind", "scopes", "agent_id", "expires_in", "team_id")
 #: Fields of an exception.
 EXCEPTION = ("package", "reason", "scope", "tag", "agent_id", "guest_id", "expires_at")
+#: Fields of a notification that can be changed.
+NOTIFICATION = ("url", "mail", "secret", "rules", "events", "enabled")
 #: Fields of a play report.
 PLAY = (
     "playbook",
@@ -149,6 +151,7 @@ _PATCH = ("id", "status", "outcome", "reason", "mode", "package_list", "verdict"
 _REBOOT = ("id", "status", "outcome", "explanation")
 _INVESTIGATION = ("id", "status", "outcome", "reason", "actions")
 _USER = ("id", "email", "name", "is_admin", "roles", "disabled")
+_NOTIFICATION = ("id", "name", "team_id", "type", "address", "recipients", "rules", "events", "enabled", "advice")
 _TEAM = ("id", "name", "agents")
 _AGENT = ("agent_id", "hostname", "status", "resting", "team_id")
 
@@ -268,6 +271,15 @@ CALLS = {
     "resume rollout": _post("/api/rollouts/{rollout_id}/resume"),
     "retry rollout": _post("/api/rollouts/{rollout_id}/retry"),
     "abort rollout": _post("/api/rollouts/{rollout_id}/abort"),
+    "notifications": _list("/api/notifications", "name", reads=_NOTIFICATION),
+    "add notification": _post("/api/notifications", "name", "heartbeat", "team_id", *NOTIFICATION, reads=("secret",)),
+    "change notification": Call("PATCH", "/api/notifications/{target}", (), NOTIFICATION, ("endpoint_changed",)),
+    "remove notification": Call("DELETE", "/api/notifications/{target}", (), (), ()),
+    "guests": _list("/api/proxmox/guests", "cluster", "name", "vmid", reads=("id", "name", "vmid", "node", "upkeep")),
+    "exclude guest": Call(
+        "PUT", "/api/proxmox/guests/{guest_id}/exclusion", (), ("reason", "expires_at"), ("exclusion", "running")
+    ),
+    "include guest": Call("DELETE", "/api/proxmox/guests/{guest_id}/exclusion", (), (), ("exclusion",)),
     "report play": _post("/api/play-reports", *PLAY, reads=("id",)),
     "end exception": Call("DELETE", "/api/package-exceptions/{exception_id}", (), (), ("id",)),
 }

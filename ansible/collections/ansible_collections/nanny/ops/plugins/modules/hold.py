@@ -36,7 +36,7 @@ options:
       - V(fleet) is the whole team.
       - V(group) is every agent and guest with the tag O(tag).
       - V(host) is the host of O(agent_id) itself, not its guests.
-      - V(guest) is the guest O(guest_id), wherever it moves.
+      - V(guest) is the guest O(guest) or O(guest_id), wherever it moves.
     type: str
     choices: [fleet, group, host, guest]
     default: fleet
@@ -48,6 +48,14 @@ options:
     description: The agent for O(scope=host).
     type: str
     default: ""
+  guest:
+    description: The guest for O(scope=guest), by its name or VMID.
+    type: str
+    version_added: 0.7.0
+  cluster:
+    description: The name or ID of the cluster of O(guest); needed if several have such a guest.
+    type: str
+    version_added: 0.7.0
   guest_id:
     description: The guest for O(scope=guest), by its ID in the control plane.
     type: str
@@ -108,6 +116,7 @@ ended:
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import EXCEPTION
+from ansible_collections.nanny.ops.plugins.module_utils.guest import find_guest
 from ansible_collections.nanny.ops.plugins.module_utils.instant import same_instant
 
 SPEC = {
@@ -117,6 +126,8 @@ SPEC = {
     "scope": {"type": "str", "choices": ["fleet", "group", "host", "guest"], "default": "fleet"},
     "tag": {"type": "str", "default": ""},
     "agent_id": {"type": "str", "default": ""},
+    "guest": {"type": "str"},
+    "cluster": {"type": "str"},
     "guest_id": {"type": "str", "default": ""},
     "expires_at": {"type": "str", "default": ""},
 }
@@ -128,6 +139,10 @@ DETAILS = ("reason", "expires_at")
 def work(module, plane):
     """Add, replace or remove a hold; a new one is active before the old one is removed."""
     options = module.params
+    if options["guest"] is not None:
+        if options["scope"] != "guest":
+            module.fail_json(msg="With guest, set scope to guest.")
+        options = dict(options, guest_id=find_guest(plane, options["guest"], options["cluster"])["id"])
     place = {name: options[name] for name in SELECTORS}
     existing = [row for row in plane.every("exceptions", active=True) if place == {key: row[key] for key in SELECTORS}]
     wanted = {name: options[name] for name in EXCEPTION} if options["state"] == "present" else None
@@ -165,8 +180,10 @@ def main():
             ("state", "present", ("reason",)),
             ("scope", "group", ("tag",)),
             ("scope", "host", ("agent_id",)),
-            ("scope", "guest", ("guest_id",)),
+            ("scope", "guest", ("guest", "guest_id"), True),
         ],
+        mutually_exclusive=[("guest", "guest_id")],
+        required_by={"cluster": "guest"},
     )
 
 

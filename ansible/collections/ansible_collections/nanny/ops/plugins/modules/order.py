@@ -114,15 +114,16 @@ EXAMPLES = r"""
   delegate_to: localhost
   register: patched
 
-- name: Reboot the nodes that need it, one at a time
+- name: Reboot the guests that need it, one at a time
   nanny.ops.order:
     kind: reboot
     agent_id: "{{ nanny.agent_id }}"
+    vmid: "{{ nanny.vmid }}" # without it, the node is rebooted
     reason: new kernel
     timeout_seconds: 900
   delegate_to: localhost
   throttle: 1
-  when: nanny.restart_required
+  when: nanny.kind != "host" and nanny.restart_required
 
 - name: Cancel an order
   nanny.ops.order:

@@ -22,3 +22,4 @@ control_plane_token_name: rollout
 control_plane_token_minutes: 60
 control_plane_token_scopes: [read, enrol, admin]
 control_plane_token_hosts: []
+control_plane_token_is_change: true

@@ -417,6 +417,11 @@ argument_specs:
         type: list
         elements: str
         default: []
+      control_plane_token_is_change:
+        description: Whether the token's creation, and its end by C(token_end), are reported as changes.
+        type: bool
+        default: true
+        version_added: 0.7.0
   token_end:
     short_description: Revoke the token that this run has created
     version_added: 0.1.0

@@ -20,7 +20,7 @@
               '--name', control_plane_token_name, '--minutes', control_plane_token_minutes | string]
              + control_plane_token_scopes | map('regex_replace', '^', '--scope=') | list }}
       register: control_plane_token_made
-      changed_when: control_plane_token_made.rc | default(1) == 0 # a token was created
+      changed_when: control_plane_token_is_change | bool and control_plane_token_made.rc | default(1) == 0
       failed_when: false # the next task reports the error, which no_log would hide
       no_log: true
       vars:
