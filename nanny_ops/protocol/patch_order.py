@@ -4,10 +4,12 @@ With the defaults only the patch script runs.
 """
 
 from dataclasses import dataclass, field, fields
-from typing import Annotated, Literal
+from typing import Annotated, Literal, get_args
 
 from annotated_types import Ge, Le, MaxLen, MinLen
 
+from nanny_ops.protocol.agents.feature import REHEARSAL, START_STOPPED
+from nanny_ops.protocol.option import Option
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 
 Conffiles = Literal["keep", "hold-back"]
@@ -101,37 +103,49 @@ class PatchOptions:
     #: Storage for a new backup; if empty, none is created and a recent one must exist.
     backup_storage: Annotated[str, MaxLen(128)] = ""
     #: Never remove a backup that the order makes; it is then an ordinary one, which the storage's retention counts.
-    keep_backups: bool = False
+    keep_backups: Annotated[bool, Option(since=(0, 4))] = False
     rollback: Rollback = "auto"
     #: A lost function, such as a page that is gone or a service that cannot start again, first gets a restart, and
     #: then counts as broken, which rolls back. Otherwise the target is only degraded.
-    undo_losses: bool = False
+    undo_losses: Annotated[
+        bool,
+        Option(
+            since=(0, 6),
+            careful="the rollback for a lost function",
+            words=("after a failure", "a lost function is undone"),
+            help="Also roll back for a lost function, such as a page.",
+        ),
+    ] = False
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None
     snapshot_max_age_hours: Annotated[int, Ge(0), Le(ANY_AGE)] | None = None
-    start_stopped: bool = False
+    start_stopped: Annotated[bool, Option(feature=START_STOPPED)] = False
     #: Seconds to wait between the script and the probes.
     bake_seconds: Annotated[int, Ge(0), Le(MAX_STEP)] = 0
     hooks: Annotated[list[Hook], MaxLen(MAX_HOOKS)] = field(default_factory=list)
     probes: Annotated[list[Probe], MaxLen(MAX_PROBES)] = field(default_factory=list)
     #: Restart the services that still use replaced files, before post hooks and probes; except those that these names
     #: or patterns match.
-    restart_services: bool = False
-    restart_except: Annotated[list[Word], MaxLen(100)] = field(default_factory=list)
+    restart_services: Annotated[bool, Option(since=(0, 3))] = False
+    restart_except: Annotated[list[Word], MaxLen(100), Option(since=(0, 3))] = field(default_factory=list)
     #: Also update the images of the guest's Docker Compose projects; those with data outside the snapshot only if
     #: they are named, and then without an automatic rollback.
-    update_images: bool = False
-    accept_outside_data: Annotated[list[Word], MaxLen(100)] = field(default_factory=list)
+    update_images: Annotated[bool, Option(since=(0, 3))] = False
+    accept_outside_data: Annotated[list[Word], MaxLen(100), Option(since=(0, 3))] = field(default_factory=list)
     #: Also run the updaters of the guest's applications; without a snapshot only those that ``accept_outside_data``
     #: names.
-    run_updaters: bool = False
+    run_updaters: Annotated[bool, Option(since=(0, 5))] = False
     #: Try the change on a clone of the container first; the guest then gets the clone's versions, or is left as it was.
-    rehearse: bool = False
+    rehearse: Annotated[bool, Option(since=(0, 3), feature=REHEARSAL)] = False
 
 
 #: The names of all options, to copy them between records.
 OPTIONS = tuple(option.name for option in fields(PatchOptions))
+#: The options that have a declaration, by name.
+DECLARED = {
+    option.name: mark for option in fields(PatchOptions) for mark in get_args(option.type) if isinstance(mark, Option)
+}
 
 
 def option_argv(options: PatchOptions) -> list[str]:

@@ -9,7 +9,7 @@ from typing import Any
 
 import nanny_ops
 from nanny_ops.control.http.generated_clients import PLAIN_DEFAULT
-from nanny_ops.protocol.logic.newer_fields import Release
+from nanny_ops.protocol.option import Release
 from tests.support.tree import ROOT
 from tools import api_reference
 

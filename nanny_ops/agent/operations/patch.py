@@ -16,7 +16,7 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
-from nanny_ops.machine.interface.plan import CarriedBaseline, HookScript, Plan, for_dry_run
+from nanny_ops.machine.interface.plan import FROM_ORDER, CarriedBaseline, HookScript, Plan, for_dry_run
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.machine.trust import carried_baseline, client_check
 from nanny_ops.machine.trust.policy import HOST
@@ -303,10 +303,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         protect=record.protect,
         backup_max_age_hours=record.backup_max_age_hours,
         backup_storage=record.backup_storage,
-        keep_backups=record.keep_backups,
         rollback=record.rollback,
-        undo_losses=record.undo_losses,
-        start_stopped=record.start_stopped,
         bake_seconds=record.bake_seconds,
         hooks=[] if dry else [await _hook(hook, record, scripts, target) for hook in record.hooks],
         probes=probes,
@@ -316,8 +313,8 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshots=SNAPSHOT_KEEP if keep is None else keep,
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
-        rehearse=record.rehearse,
         clone_only=record.clone_only,
+        **{name: getattr(record, name) for name in FROM_ORDER},
     )
     return for_dry_run(plan) if dry else plan
 

@@ -9,6 +9,7 @@ from fastapi import Depends, Request
 
 from nanny_ops.control.http import user_agent
 from nanny_ops.protocol.logic import newer_fields
+from nanny_ops.protocol.option import Release
 
 T = TypeVar("T")
 
@@ -18,7 +19,7 @@ class SentBody:
     """The JSON of a request before it has got its defaults, and the release of its client."""
 
     values: Mapping[str, Any]
-    release: newer_fields.Release
+    release: Release
 
     def unknown_fields(self, record: Any) -> frozenset[str]:
         """Return the names of the newer fields that the client leaves out only because it does not know them.

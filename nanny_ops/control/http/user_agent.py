@@ -7,7 +7,7 @@ import re
 
 from fastapi import Request
 
-from nanny_ops.protocol.logic.newer_fields import Release
+from nanny_ops.protocol.option import Release
 
 #: The collection's number -> the release whose options it has.
 COLLECTIONS: dict[str, Release] = {"nanny.ops/2": (0, 5), "nanny.ops/3": (0, 6)}

@@ -23,14 +23,13 @@ from nanny_ops.protocol.agents.feature import (
     PROTECTION,
     PRUNE,
     QEMU,
-    REHEARSAL,
     SCRIPT_OPTIONS,
-    START_STOPPED,
 )
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch import PatchRecord, script_argv
 from nanny_ops.protocol.patch_order import (
+    DECLARED,
     OPTIONS,
     SNAPSHOT_HOURS,
     SNAPSHOT_KEEP,
@@ -91,8 +90,7 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
         PRUNE: _differs(options),
         HOOKS: bool(options.hooks),
         PROBES: bool(options.probes or options.bake_seconds),
-        START_STOPPED: options.start_stopped,
-        REHEARSAL: options.rehearse,
+        **{option.feature: True for name, option in DECLARED.items() if option.feature and getattr(options, name)},
         QEMU: target_key.parse(target).is_vm,
     }
     return {name: FEATURES[name] for name, wanted in requested.items() if wanted}

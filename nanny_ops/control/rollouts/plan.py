@@ -28,6 +28,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.windows import window_service
 from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import (
     FINAL_STATES,
@@ -43,30 +44,6 @@ from nanny_ops.protocol.text.clock import EPOCH, stamp
 
 #: Windows that are searched for the estimated end, and digits that identify a hash.
 WINDOWS, SHORT_HASH = 60, 12
-#: Fields that are hashed only if they are set, so that a plan which an earlier release has approved keeps its hash.
-LATER_TERMS = {
-    "versions": "newest",
-    "if_gone": "skip",
-    "if_untested": "install",
-    "min_age_hours": 0,
-    "halt_on": "outcome",
-    "after_failure": "wait",
-    "recheck_minutes": 0,
-    "max_rollbacks": 1,
-}
-LATER_POLICY = {
-    "ignore_exclusion": False,
-    "restart_services": False,
-    "restart_except": [],
-    "update_images": False,
-    "run_updaters": False,
-    "accept_outside_data": [],
-    "rehearse": False,
-    "keep_backups": False,
-    "undo_losses": False,
-    "cves": [],
-    "include_held": [],
-}
 
 
 @dataclass(frozen=True)
@@ -80,17 +57,13 @@ class Plan:
 
     def digest(self) -> str:
         """Return the hash of everything that an approver agrees to."""
-        # A ring has "canary" only if that is set, so that a plan which an earlier release stored keeps its hash.
-        rings = [
-            {name: value for name, value in vars(ring).items() if value or name != "canary"}
-            for ring in self.request.rings
-        ]
-        policy = _without_defaults(vars(self.request.policy), LATER_POLICY)
+        rings = [_without_defaults(vars(ring)) for ring in self.request.rings]
+        policy = _without_defaults(vars(self.request.policy))
         given = {field.name: getattr(self.request, field.name) for field in fields(RolloutTerms)}
-        given = _without_defaults(given, LATER_TERMS) | {"rings": rings, "policy": policy}
+        given = _without_defaults(given) | {"rings": rings, "policy": policy}
         for part in ("select", "exclude"):
-            given[part] = _without_defaults(vars(given[part]), {"guest_ids": []})
-        terms = [(name, value) if name in LATER_TERMS else value for name, value in given.items()]
+            given[part] = _without_defaults(vars(given[part]))
+        terms = [(name, value) if name in newer_fields.DEFAULTS else value for name, value in given.items()]
         targets = [
             (
                 row.ring,
@@ -109,7 +82,9 @@ class Plan:
         return hashlib.sha256(msgspec.json.encode(content, order="sorted")).hexdigest()
 
 
-def _without_defaults(values: Mapping[str, Any], defaults: Mapping[str, object]) -> dict[str, Any]:
+def _without_defaults(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Leave out the newer fields that are not set, so that a plan of an earlier release keeps its hash."""
+    defaults = newer_fields.DEFAULTS
     return {name: value for name, value in values.items() if name not in defaults or value != defaults[name]}
 
 
@@ -133,7 +108,7 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
     for name in ("if_gone", "if_untested"):
-        if terms.versions != "tested" and getattr(terms, name) != LATER_TERMS[name]:
+        if terms.versions != "tested" and getattr(terms, name) != newer_fields.DEFAULTS[name]:
             raise ValidationFailed(f"{name}: has no effect unless versions is tested.", field=name)
     patch_kind.check_arguments(terms.policy)
     options.check(tx, terms.policy, "lxc:0", team_id)

@@ -1,8 +1,9 @@
 """The steps around a job's script: protection of the target, hooks and probes."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import Literal
 
+from nanny_ops.protocol.patch_order import DECLARED
 from nanny_ops.protocol.probe import STATELESS, Probe
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 
@@ -93,6 +94,10 @@ class Plan:
     rehearse: bool = False
     #: End the job after that, whatever the clone shows.
     clone_only: bool = False
+
+
+#: The declared options that a plan takes from its order. The helper gets none that has no field above.
+FROM_ORDER = tuple(step.name for step in fields(Plan) if step.name in DECLARED)
 
 
 def for_dry_run(plan: Plan) -> Plan:

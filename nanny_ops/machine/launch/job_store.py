@@ -22,7 +22,10 @@ from typing import Any
 import msgspec
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
+from nanny_ops.machine.interface.plan import FROM_ORDER, Plan
 from nanny_ops.machine.interface.verbs import JOBS, Job, JobResult, ScriptJob
+from nanny_ops.protocol.option import FIRST_RELEASE
+from nanny_ops.protocol.patch_order import DECLARED
 
 #: Folder of the jobs in the state directory of the agent or its helper.
 FOLDER = "jobs"
@@ -228,9 +231,9 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
     """Remove the scripts of a plan's hooks, and those later fields that have their defaults."""
     for hook in plan["hooks"]:
         del hook["script"]
-    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "rehearse": False, "keep_backups": False}
+    added = {"verifies": "", "reboot": "never", "release_upgrade": None, "bind_snapshots": False, "may_remedy": False}
     added |= {"clone_only": False, "carried": None, "after_rollback": False}
-    added |= {"undo_losses": False, "bind_snapshots": False, "may_remedy": False}
+    added |= {name: getattr(Plan(), name) for name in FROM_ORDER if DECLARED[name].since > FIRST_RELEASE}
     for name, default in added.items():
         if plan[name] == default:
             del plan[name]

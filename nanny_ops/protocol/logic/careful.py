@@ -9,6 +9,8 @@ from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
+from nanny_ops.protocol.patch_order import DECLARED
+
 #: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
 ANY_STORAGE = "@auto"
 #: Said before anything else about an order that installs and asks for no protection.
@@ -37,7 +39,7 @@ ROLLOUT: dict[str, Any] = {
 #: Further fields of a schedule or a careful rollout that installs updates; nobody is watching it.
 SCHEDULE: dict[str, Any] = {"after_failure": "continue", "recheck_minutes": 15, "max_rollbacks": 8}
 #: And of its policy. A rollback for a lost function needs the tries that install the other updates afterwards.
-SCHEDULE_POLICY: dict[str, Any] = {"undo_losses": True}
+SCHEDULE_POLICY: dict[str, Any] = {name: True for name, option in DECLARED.items() if option.careful}
 #: What each default that a stored schedule may lack is called in its preview.
 WORDS = {
     "protect": "a snapshot or backup",
@@ -49,7 +51,7 @@ WORDS = {
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
     "max_rollbacks": "the search for a guilty update in the same night",
-    "undo_losses": "the rollback for a lost function",
+    **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}
 _PLAIN |= {"recheck_minutes": 0, "max_rollbacks": 1}
@@ -165,8 +167,9 @@ def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
         found["probes"] = [*own["probes"], *usual["policy"]["probes"]]
     if not own["restart_services"]:
         found["restart_services"] = True
-    if "undo_losses" in usual["policy"] and not own["undo_losses"]:
-        found["undo_losses"] = True
+    for name in SCHEDULE_POLICY:
+        if name in usual["policy"] and not own[name]:
+            found[name] = True
     return found | {name: usual[name] for name, plain in _PLAIN.items() if name in usual and stored[name] == plain}
 
 

@@ -8,12 +8,14 @@ from collections.abc import Mapping
 from copy import deepcopy
 from typing import Any
 
-Release = tuple[int, int]
-#: Release -> the fields that it has added, with their defaults.
-ADDED: dict[Release, dict[str, Any]] = {
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.option import FIRST_RELEASE, Release
+from nanny_ops.protocol.patch_order import DECLARED, PatchOptions
+
+#: Release -> the fields that it has added, with their defaults. The options of a patch declare that themselves.
+_FIELDS: dict[Release, dict[str, Any]] = {
     (0, 2): {"force": False},
     (0, 3): {
-        "accept_outside_data": [],
         "after_failure": "wait",
         "allow_quorum_loss": False,
         "canary": False,
@@ -23,23 +25,29 @@ ADDED: dict[Release, dict[str, Any]] = {
         "if_untested": "install",
         "min_age_hours": 0,
         "recheck_minutes": 0,
-        "rehearse": False,
-        "restart_except": [],
-        "restart_services": False,
-        "update_images": False,
         "versions": "newest",
     },
-    (0, 4): {"keep_backups": False, "wait_for_repair_seconds": 0},
+    (0, 4): {"wait_for_repair_seconds": 0},
     (0, 5): {
         "by_hand": False,
         "heartbeat": False,
         "ignore_exclusion": False,
         "include_held": [],
-        "run_updaters": False,
         "start": False,
     },
-    (0, 6): {"accept_loss": False, "guest_ids": [], "max_rollbacks": 1, "undo_losses": False},
+    (0, 6): {"accept_loss": False, "guest_ids": [], "max_rollbacks": 1},
 }
+
+
+def _with_options() -> dict[Release, dict[str, Any]]:
+    added = deepcopy(_FIELDS)
+    for name, option in DECLARED.items():
+        if option.since > FIRST_RELEASE:
+            added.setdefault(option.since, {})[name] = getattr(PatchOptions(), name)
+    return added
+
+
+ADDED = _with_options()
 DEFAULTS = {name: default for added in ADDED.values() for name, default in added.items()}
 #: The requests that have such fields. In others, the same names may be a user's own.
 PATHS = frozenset(
@@ -59,9 +67,7 @@ PATHS = frozenset(
 #: The fields of those requests that hold further records.
 _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "select"})
 #: A new schedule or rollout may get careful values for these if they are left out, so there a default is a choice.
-_CAREFUL = frozenset(
-    {"after_failure", "halt_on", "max_rollbacks", "recheck_minutes", "restart_services", "undo_losses", "versions"}
-)
+_CAREFUL = frozenset(careful.WORDS).intersection(DEFAULTS)
 #: Without these the same is installed; it is only shown and told in another way.
 _DISPENSABLE = frozenset({"by_hand"})
 

@@ -9,8 +9,10 @@ from zoneinfo import ZoneInfo
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.option import Line
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
+from nanny_ops.protocol.patch_order import DECLARED
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.rollout import Ring
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
@@ -50,7 +52,7 @@ _WORDED = frozenset(
     | {"reboot", "rings", "versions", "min_age_hours", "halt_on", "after_failure", "recheck_minutes", "approvers"}
     | {"mode", "only", "security_only", "cves", "update_images", "run_updaters", "protect", "rollback", "probes"}
     | {"restart_services", "restart_except", "snapshot_keep", "snapshot_max_age_hours", "hooks", "backup_storage"}
-    | {"max_rollbacks", "undo_losses"}
+    | {"max_rollbacks", *(name for name, option in DECLARED.items() if option.words)}
 )
 
 
@@ -101,7 +103,7 @@ def settings(schedule: ScheduleRequest) -> dict[str, str]:
     return {
         "description": schedule.description,
         "targets": targets(schedule),
-        "updates": _updates(policy),
+        "updates": _updates(policy) + _flags(policy, "updates"),
         "packages left out": ", ".join(policy.exclude),
         **_safety(schedule),
         **_course(schedule),
@@ -170,6 +172,12 @@ def _updates(policy: PatchTerms) -> str:
     return f"installs {text}" if policy.mode == "apply" else f"only lists {text} (a dry run)"
 
 
+def _flags(policy: PatchTerms, line: Line) -> str:
+    """Return the clauses that the flags of a policy add to a line."""
+    declared = [option.words for name, option in DECLARED.items() if option.words and getattr(policy, name)]
+    return "".join(f"; {words}" for own_line, words in declared if own_line == line)
+
+
 def _safety(schedule: ScheduleRequest) -> dict[str, str]:
     policy = schedule.policy
     protection = _PROTECTION.get(policy.protect, policy.protect)
@@ -215,8 +223,7 @@ def _course(schedule: ScheduleRequest) -> dict[str, str]:
         failure = (
             f"the same run installs the rest, with at most {counted(schedule.max_rollbacks, 'rollback')} of a guest"
         )
-    if schedule.policy.undo_losses:
-        failure += "; a lost function is undone"
+    failure += _flags(schedule.policy, "after a failure")
     if schedule.halt_on == "verdict":
         failure += "; a lost service counts as a failure"
     found["after a failure"] = failure

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
-from nanny_ops.protocol.logic.newer_fields import Release
+from nanny_ops.protocol.option import Release
 from nanny_ops.protocol.schedule import ScheduleRequest
 from tests.support import request_fields
 

@@ -1,0 +1,26 @@
+"""What all parts of nanny-ops need to know of an option. It stands beside the option's field, in ``Annotated``."""
+
+from dataclasses import dataclass
+from typing import Literal
+
+#: The major and the minor number of a version.
+Release = tuple[int, int]
+FIRST_RELEASE: Release = (0, 1)
+#: The lines of a schedule's description to which a flag can add words.
+Line = Literal["updates", "after a failure"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Option:
+    """The declaration of an option; all but ``since`` is only for a flag that is off by default."""
+
+    #: The release that has added it. At its default, a later option is neither sent nor part of a plan's hash.
+    since: Release = FIRST_RELEASE
+    #: The feature without which an agent must not get an order that has it.
+    feature: str = ""
+    #: If a careful schedule has it: what the preview of a schedule that lacks it calls it.
+    careful: str = ""
+    #: The line of a schedule's description that names it, and its words there. Otherwise it gets a line of its own.
+    words: tuple[Line, str] | None = None
+    #: With a help text it becomes ``--name/--no-name`` of ``patch run``, ``rollout`` and ``schedule``.
+    help: str = ""
