@@ -17,7 +17,9 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.failure import withholding
 from nanny_ops.control.patching.kind import PatchKind
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.patch import PatchRequest
 
@@ -67,7 +69,8 @@ def _asks_itself(order: StoredOrder) -> bool:
 
 
 def _warned(order: StoredOrder, gate: PatchGate, machine: Candidate, now: datetime) -> StoredOrder:
-    texts = [*order.spec.warnings, gate.doubt(machine), *gate.warnings(machine, now)]
+    held = withholding.warning(order.request_as(PatchSpec))
+    texts = [*order.spec.warnings, held, gate.doubt(machine), *gate.warnings(machine, now)]
     warnings = [text for text in dict.fromkeys(texts) if text]
     return order.with_request(replace(order.spec, warnings=warnings)) if warnings else order
 

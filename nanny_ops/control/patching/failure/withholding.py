@@ -56,14 +56,20 @@ def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
 
 
 def refuse_named(request: PatchRequest, spec: PatchSpec) -> None:
-    """Raise Conflict if a patch asks for a suspect that it would leave; it would succeed without that package."""
-    named = _named(spec)
-    if named and not isinstance(request, ContinuingPatch):
-        raise Conflict(refusal(spec), package=named[0].name)
+    """Raise Conflict if a patch asks only for suspects that it would leave; it would succeed without any of them."""
+    if not isinstance(request, ContinuingPatch) and (reason := refusal(spec)):
+        raise Conflict(reason, package=_named(spec)[0].name)
 
 
 def refusal(spec: PatchSpec) -> str:
-    """Return why a patch cannot install the packages that it names; empty if it can."""
+    """Return why a patch can install none of the packages that it names; empty if it can install any."""
+    named = _named(spec)
+    are_all_held = all(any(first_match(hold.name, [name]) for hold in named) for name in spec.only)
+    return warning(spec) if are_all_held else ""
+
+
+def warning(spec: PatchSpec) -> str:
+    """Return why a patch leaves packages that it names; empty if it leaves none."""
     named = _named(spec)
     if not named:
         return ""
@@ -72,10 +78,7 @@ def refusal(spec: PatchSpec) -> str:
 
 
 def _named(spec: PatchSpec) -> list[Hold]:
-    named = [hold for hold in spec.held_back if first_match(hold.name, spec.only)]
-    if spec.as_shown and len(named) < len(spec.only):  # its dry run has chosen them, and its result lists what differs
-        return []
-    return named
+    return [hold for hold in spec.held_back if first_match(hold.name, spec.only)]
 
 
 def _of_packages(suspects: Suspects, place: Place, spec: PatchSpec) -> list[Hold]:

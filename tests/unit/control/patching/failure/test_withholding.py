@@ -65,6 +65,15 @@ def test_an_unchecked_guest_leaves_a_suspect_only_in_a_whole_patch_with_an_inven
     assert left(site, OTHER) == []
 
 
+def test_a_patch_that_names_a_suspect_among_others_installs_those_and_warns(site: Site) -> None:
+    site.guests["app"].broken_by.add(("openssl", 2))
+    patch_app(site)
+    site.order("app", only=["openssl", "vim"])
+    site.run(60)
+    assert site.pending()["app"] == ["openssl"]
+    assert "--include-held openssl" in site.jobs[-1].order.spec.warnings[0]
+
+
 def test_a_hold_ends_with_its_suspicion(site: Site) -> None:
     assert left(site, held_back=[HOLD]) == []
 
@@ -93,13 +102,14 @@ def test_only_a_patch_that_updates_images_is_told_of_a_suspect_digest(site: Site
     [
         (PatchRequest, [], "", False),
         (PatchRequest, ["vim"], "", False),
-        (PatchRequest, ["openssl", "vim"], "", True),
+        (PatchRequest, ["openssl"], "", True),
+        (PatchRequest, ["openssl", "vim"], "", False),
         (PatchRequest, ["openssl", "vim"], "patch-1", False),
         (PatchRequest, ["openssl"], "patch-1", True),
         (withholding.ContinuingPatch, ["openssl"], "", False),
     ],
 )
-def test_a_patch_is_refused_if_the_admin_names_a_suspect_or_its_dry_run_shows_nothing_else(
+def test_a_patch_is_refused_if_all_packages_that_it_names_are_suspects(
     kind: type[PatchRequest], only: list[str], as_shown: str, is_refused: bool
 ) -> None:
     spec = PatchSpec(mode="apply", only=only, as_shown=as_shown, held_back=[HOLD])
