@@ -65,7 +65,7 @@ SETTINGS: tuple[Setting, ...] = (
         env="NANNYAPI_URL",
         kind="url",
         default="",
-        help="Address of the control plane; https, or http for a loopback address only.",
+        help="Address of the control plane; https, or http for a loopback address only. By default NANNY_URL.",
     ),
     _row("state_dir", "path", "/var/lib/nannyagent", "Directory of the token, the spool and the jobs."),
     _row("token_path", "path", "", "File of the tokens; empty means token.json in the state directory."),
@@ -195,12 +195,14 @@ def load(
         _from_environment(environ),
         _from_file(Path(named) if named else default_file, must_exist=bool(named)),
         _from_credentials(environ.get(CREDENTIALS_ENV, "")),
+        # Last, so that a shell which is set up for nanny-ops does not redirect an agent that has its address.
+        {"url": environ.get("NANNY_URL", "")},
     )
     raw = {row.name: next((layer[row.name] for layer in layers if row.name in layer), row.default) for row in SETTINGS}
     values = {row.name: _CHECKS[row.kind](row, raw[row.name]) for row in SETTINGS}
     if needs_url and not values["url"]:
         advice = f'write url = "https://HOST:PORT" into {named or default_file}'
-        raise SettingsError(f"The address of the control plane is missing: {advice}, or set NANNYAPI_URL.")
+        raise SettingsError(f"The address of the control plane is missing: {advice}, or set NANNY_URL.")
     return _assemble(values, layers)
 
 

@@ -8,9 +8,13 @@
   check_mode: false
   vars:
     ansible_pipelining: true
-    release_at: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_URL') }}/api/releases/{{ rollout_wanted | urlencode }}"
-    release_ca: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_CA_FILE') }}"
-    release_header: {Authorization: "Bearer {{ lookup('ansible.builtin.env', 'NANNY_OPS_TOKEN') }}"}
+    release_url: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_URL') or lookup('ansible.builtin.env', 'NANNY_URL') }}"
+    release_at: "{{ release_url }}/api/releases/{{ rollout_wanted | urlencode }}"
+    release_ca: >-
+      {{ lookup('ansible.builtin.env', 'NANNY_OPS_CA_FILE') or lookup('ansible.builtin.env', 'NANNY_CA_FILE') }}
+    release_header:
+      Authorization: >-
+        Bearer {{ lookup('ansible.builtin.env', 'NANNY_OPS_TOKEN') or lookup('ansible.builtin.env', 'NANNY_TOKEN') }}
     release_run: "{{ lookup('ansible.builtin.env', 'NANNY_PLAYBOOK_RUN') }}"
     release_root: "{{ inventory_dir if release_run else '~/.cache/nanny-ops' | expanduser }}"
     release_folder: "{{ release_root }}/releases/{{ release_told.json.sha256 }}"

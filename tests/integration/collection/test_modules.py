@@ -252,7 +252,7 @@ def test_module_defaults_supply_the_connection_and_errors_are_explained(ansible:
     assert "nanny-ops token add" in said["a wrong token"]
     assert "nop_wrong" not in run.said
     assert "A token is required" in said["no token"]
-    assert "NANNY_OPS_URL" in said["no address"]
+    assert "NANNY_URL" in said["no address"]
     assert "unencrypted" in said["unencrypted"]
     assert "No answer from" in said["nobody there"]
     assert "not a network" in said["a wrong value"]

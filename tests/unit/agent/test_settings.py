@@ -77,8 +77,16 @@ def test_bad_addresses_are_refused_with_the_name_of_the_setting(url: str) -> Non
         load({"url": url}, {}, NOWHERE)
 
 
+def test_the_address_of_the_command_line_serves_if_there_is_no_other(tmp_path: Path) -> None:
+    shell, file = {"NANNY_URL": "https://shell.example"}, tmp_path / "agent.toml"
+    file.write_text('url = "https://file.example"')
+    assert load({}, shell, NOWHERE).url == "https://shell.example"
+    assert load({}, shell, file).url == "https://file.example"
+    assert load({}, shell | URL, NOWHERE).url == "https://nanny.example"
+
+
 def test_an_address_is_needed() -> None:
-    with pytest.raises(SettingsError, match=r"address of the control plane is missing.*NANNYAPI_URL"):
+    with pytest.raises(SettingsError, match=r"address of the control plane is missing.*NANNY_URL"):
         load({}, {}, NOWHERE)
 
 

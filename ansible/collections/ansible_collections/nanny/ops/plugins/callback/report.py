@@ -70,7 +70,7 @@ EXAMPLES = r"""
 # [defaults]
 # callbacks_enabled = nanny.ops.report
 #
-# NANNY_OPS_URL=https://ops.example.com:8443 NANNY_OPS_TOKEN=... ansible-playbook site.yml --check
+# NANNY_URL=https://ops.example.com:8443 NANNY_TOKEN=... ansible-playbook site.yml --check
 """
 
 import os

@@ -14,17 +14,17 @@ options:
     description:
       - URL of the control plane, such as V(https://ops.example.com:8443).
       - Plain C(http) is allowed only on loopback, since every request contains a token.
-      - Defaults to E(NANNY_OPS_URL).
+      - Defaults to E(NANNY_URL).
     type: str
   token:
     description:
       - An API token, created by C(nanny-ops token add).
-      - Defaults to E(NANNY_OPS_TOKEN).
+      - Defaults to E(NANNY_TOKEN).
     type: str
   ca_file:
     description:
       - File with the trusted CA certificates, in PEM.
-      - Defaults to E(NANNY_OPS_CA_FILE).
+      - Defaults to E(NANNY_CA_FILE).
     type: path
   validate_certs:
     description: Whether to verify the control plane's certificate. Disable only on a trusted network.
@@ -54,17 +54,20 @@ options:
     type: str
     required: true
     env:
+      - name: NANNY_URL
       - name: NANNY_OPS_URL
   token:
     description: An API token, created by C(nanny-ops token add).
     type: str
     required: true
     env:
+      - name: NANNY_TOKEN
       - name: NANNY_OPS_TOKEN
   ca_file:
     description: File with the trusted CA certificates, in PEM.
     type: path
     env:
+      - name: NANNY_CA_FILE
       - name: NANNY_OPS_CA_FILE
   validate_certs:
     description: Whether to verify the control plane's certificate.

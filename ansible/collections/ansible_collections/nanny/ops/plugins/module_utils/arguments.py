@@ -11,9 +11,9 @@ from ansible_collections.nanny.ops.plugins.module_utils.control_plane import Con
 def connection_spec():
     """Return the options that all modules share."""
     return {
-        "url": {"type": "str", "fallback": (env_fallback, ["NANNY_OPS_URL"])},
-        "token": {"type": "str", "no_log": True, "fallback": (env_fallback, ["NANNY_OPS_TOKEN"])},
-        "ca_file": {"type": "path", "fallback": (env_fallback, ["NANNY_OPS_CA_FILE"])},
+        "url": {"type": "str", "fallback": (env_fallback, ["NANNY_OPS_URL", "NANNY_URL"])},
+        "token": {"type": "str", "no_log": True, "fallback": (env_fallback, ["NANNY_OPS_TOKEN", "NANNY_TOKEN"])},
+        "ca_file": {"type": "path", "fallback": (env_fallback, ["NANNY_OPS_CA_FILE", "NANNY_CA_FILE"])},
         "validate_certs": {"type": "bool", "default": True},
         "request_timeout": {"type": "int", "default": 30},
         "request_tries": {"type": "int", "default": 5},

@@ -36,7 +36,7 @@ PAGE = 500
 LOOPBACK = ("localhost", "127.0.0.1", "::1")
 #: Advice for an error, by its status.
 ADVICE = {
-    401: "Set 'token' or NANNY_OPS_TOKEN to a valid token; 'nanny-ops token add' creates one.",
+    401: "Set 'token' or NANNY_TOKEN to a valid token; 'nanny-ops token add' creates one.",
     403: "The token lacks a required scope, or its owner a role; 'nanny-ops token list' shows the scopes.",
     404: "Check the name, and that it belongs to a team of the token's owner.",
     409: "Check what already exists, or wait until it has ended.",
@@ -221,12 +221,12 @@ class ControlPlane:
 def control_plane(options):
     """Return a client for the options. Raises ControlPlaneError for an invalid option."""
     if not options.get("token"):
-        raise ControlPlaneError("A token is required: set 'token' or NANNY_OPS_TOKEN.")
+        raise ControlPlaneError("A token is required: set 'token' or NANNY_TOKEN.")
     if options["request_timeout"] < 1 or options["request_tries"] < 1:
         raise ControlPlaneError("'request_timeout' and 'request_tries' must be at least 1.")
     ca_file = options["ca_file"]
     if ca_file and str(options["url"]).startswith("https:") and not os.path.exists(ca_file):
-        raise ControlPlaneError("There is no file %s: correct 'ca_file' or NANNY_OPS_CA_FILE." % ca_file)
+        raise ControlPlaneError("There is no file %s: correct 'ca_file' or NANNY_CA_FILE." % ca_file)
     return ControlPlane(
         options["url"],
         options["token"],
@@ -244,7 +244,7 @@ def segment(value):
 
 def _check_url(url):
     if not url:
-        raise ControlPlaneError("The control plane's URL is required: set 'url' or NANNY_OPS_URL.")
+        raise ControlPlaneError("The control plane's URL is required: set 'url' or NANNY_URL.")
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ControlPlaneError("'%s' is not an address such as https://ops.example.com:8443." % url)

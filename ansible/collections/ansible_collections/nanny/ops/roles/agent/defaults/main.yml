@@ -2,7 +2,7 @@
 agent_state: present
 agent_package: ""
 agent_wheelhouse: ""
-agent_url: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_URL') }}"
+agent_url: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_URL') or lookup('ansible.builtin.env', 'NANNY_URL') }}"
 agent_ca_certificate: ""
 agent_pin_sha256: ""
 agent_settings: {}
@@ -15,7 +15,9 @@ agent_enrolment: token
 agent_enrolment_tags: []
 agent_enrolment_seconds: 600
 agent_operator_url: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_URL') or agent_url }}"
-agent_operator_token: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_TOKEN') }}"
-agent_operator_ca_file: "{{ lookup('ansible.builtin.env', 'NANNY_OPS_CA_FILE') }}"
+agent_operator_token: >-
+  {{ lookup('ansible.builtin.env', 'NANNY_OPS_TOKEN') or lookup('ansible.builtin.env', 'NANNY_TOKEN') }}
+agent_operator_ca_file: >-
+  {{ lookup('ansible.builtin.env', 'NANNY_OPS_CA_FILE') or lookup('ansible.builtin.env', 'NANNY_CA_FILE') }}
 agent_revoke: true
 agent_healthy_seconds: 60

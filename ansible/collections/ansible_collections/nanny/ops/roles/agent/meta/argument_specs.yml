@@ -32,7 +32,7 @@ argument_specs:
         default: ""
       agent_url:
         description:
-          - URL of the control plane as seen from the node. Defaults to E(NANNY_OPS_URL).
+          - URL of the control plane as seen from the node. Defaults to E(NANNY_URL).
           - Required for O(agent_state=present).
         type: str
       agent_ca_certificate:
@@ -100,10 +100,10 @@ argument_specs:
           O(agent_url).
         type: str
       agent_operator_token:
-        description: API token that may enroll and revoke agents. Defaults to E(NANNY_OPS_TOKEN).
+        description: API token that may enroll and revoke agents. Defaults to E(NANNY_TOKEN).
         type: str
       agent_operator_ca_file:
-        description: File with the CA certificates that the controller trusts. Defaults to E(NANNY_OPS_CA_FILE).
+        description: File with the CA certificates that the controller trusts. Defaults to E(NANNY_CA_FILE).
         type: str
       agent_revoke:
         description: Whether O(agent_state=purged) revokes the identity on the control plane.

@@ -42,7 +42,7 @@ options:
   token:
     description:
       - An API token with the scope V(read).
-      - Defaults to E(NANNY_OPS_TOKEN).
+      - Defaults to E(NANNY_TOKEN).
     type: str
   ca_file:
     description: File with the trusted CA certificates, in PEM.
@@ -76,7 +76,7 @@ options:
 EXAMPLES = r"""
 - nanny.ops.events:
     url: https://ops.example.com:8443
-    token: "{{ NANNY_OPS_TOKEN }}"
+    token: "{{ NANNY_TOKEN }}"
     kinds: [patch.ended, restart]
     state_file: /var/lib/rulebooks/nanny.seq
     feedback: true
@@ -201,7 +201,7 @@ class EventParser:
 async def main(queue: asyncio.Queue[Any], args: dict[str, Any]) -> None:
     """Follow the events until the rulebook ends. Raises ValueError for invalid arguments, Refused on a final error."""
     url = _check_url(str(args.get("url") or ""))
-    token = str(args.get("token") or os.environ.get("NANNY_OPS_TOKEN") or "")
+    token = str(args.get("token") or os.environ.get("NANNY_OPS_TOKEN") or os.environ.get("NANNY_TOKEN") or "")
     if not token:
         raise ValueError("nanny.ops.events needs a token")
     kinds, position = [str(kind) for kind in args.get("kinds") or []], Position(args.get("state_file"))
