@@ -1,6 +1,7 @@
 """Write docs/reference/commands.md from the programs: every command with its arguments and options."""
 
 import argparse
+import copy
 import sys
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -11,6 +12,7 @@ import typer.main
 from nanny_ops.agent import settings
 from nanny_ops.cli.node import main as node
 from nanny_ops.cli.operator import main as operator
+from nanny_ops.cli.operator.support import reference_only
 from nanny_ops.cli.operator.support.command_group import HELP_ALL, entry
 from nanny_ops.helper import app as helper
 from nanny_ops.installer import options as installer
@@ -20,7 +22,8 @@ from tools.generated_page import cell
 FILE = ROOT / "docs" / "reference" / "commands.md"
 HEAD = """# Commands and options
 
-Written by `./run docs` from the programs; `--help` behind any command shows the same. See also
+Written by `./run docs` from the programs; `--help` behind any command shows the same, without the
+[second ways](cli.md#one-way-for-each-job). See also
 [signing in and output formats](cli.md), and [exit codes](cli.md#nanny-ops).
 
 `--json`, `--wide` and `--limit` work in every list and are left out of these tables.
@@ -46,7 +49,10 @@ def render() -> str:
     program = typer.main.get_command(operator.app)
     parts = [HEAD, "\n## nanny-ops\n\nOptions before the command:\n\n", _options(program, "nanny-ops")]
     for path, command in commands(program, "nanny-ops"):
-        parts.append(f"\n### {path}\n\n{_sentence(command.help)}\n\n{_options(command, path)}")
+        about = _sentence(command.help)
+        if usual := reference_only.COMMANDS.get(path.removeprefix("nanny-ops ")):
+            about += f" The usual way is `nanny-ops {usual}`."
+        parts.append(f"\n### {path}\n\n{about}\n\n{_options(command, path)}")
     parts.append(
         "\n## nanny-agent\n\nEvery [setting of the agent](../settings.md#agent) that is no secret is an option, too.\n"
     )
@@ -68,7 +74,10 @@ def agent_commands() -> Iterator[tuple[str, argparse.ArgumentParser]]:
 
 def _options(command: Any, path: str) -> str:
     context = click.Context(command, info_name=path)
-    shown = [one for one in command.get_params(context) if not (getattr(one, "hidden", False) or COMMON & {*one.opts})]
+    left_out = COMMON if path == "nanny-ops" else COMMON | {operator.INSTALL, operator.SHOW}
+    shown = [copy.copy(one) for one in command.get_params(context) if not left_out & {*one.opts}]
+    for one in shown:
+        one.hidden = False
     return _table(entry(one, context) for one in shown)
 
 

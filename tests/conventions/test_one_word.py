@@ -57,7 +57,7 @@ def _help() -> Iterator[tuple[str, str]]:
     yield "commands", command_reference.render()
 
 
-def _messages() -> Iterator[tuple[str, str]]:
+def messages() -> Iterator[tuple[str, str]]:
     """Yield the texts of several words; docstrings are for developers, except those of errors, which are messages."""
     for path in sorted(PACKAGE.rglob("*.py")):
         if (name := str(path.relative_to(PACKAGE))).startswith(FOR_PROGRAMS):
@@ -70,7 +70,7 @@ def _messages() -> Iterator[tuple[str, str]]:
                 yield f"{name}:{node.lineno}", str(node.value)
 
 
-def _pages() -> Iterator[tuple[str, str]]:
+def pages() -> Iterator[tuple[str, str]]:
     def quoted(code: re.Match[str]) -> str:
         return " ".join(text for text in re.findall(r'"([^"]*)"', code[0]) if " " in text or text[:1].isupper())
 
@@ -99,13 +99,13 @@ def _collection() -> Iterator[tuple[str, str]]:
 
 def _manual() -> Iterator[tuple[str, str]]:
     manual = [*(ROOT / "docs").glob("*.md"), *(ROOT / "docs/reference").glob("*.md")]
-    pages: list[Path] = [ROOT / "README.md", COLLECTION / "README.md", *sorted(manual)]
-    for path in pages:
+    files: list[Path] = [ROOT / "README.md", COLLECTION / "README.md", *sorted(manual)]
+    for path in files:
         if path.stem not in GENERATED:
             yield path.name, GLOSSARY.sub("", path.read_text())
 
 
-@pytest.mark.parametrize("texts", [_help, _messages, _pages, _collection, _manual])
+@pytest.mark.parametrize("texts", [_help, messages, pages, _collection, _manual])
 def test_user_facing_text_uses_no_retired_terms(texts: Callable[[], Iterator[tuple[str, str]]]) -> None:
     found = [f"{where}: {words}" for where, text in texts() for words in former_words(text)]
     assert not found, "\n".join(["write hold, updates, order or check:", *found])

@@ -47,7 +47,7 @@ GROUPS: dict[str, dict[str, tuple[str, str]]] = {
         "patch": ("nanny_ops.cli.operator.patching.patch", "Patch hosts and guests."),
         "window": ("nanny_ops.cli.operator.windows.window", "Times in which the fleet may be patched."),
         "schedule": ("nanny_ops.cli.operator.schedules.schedule", "Patch in each occurrence of a window."),
-        "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Patch many targets ring by ring."),
+        "rollout": ("nanny_ops.cli.operator.rollouts.rollout", "Follow, approve and stop the patches of many targets."),
         "report": (
             "nanny_ops.cli.operator.notifications.report",
             "Show the report of the last patch run, rollout or node maintenance.",

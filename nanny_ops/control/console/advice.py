@@ -65,7 +65,7 @@ COUNTERPARTS = (
     Counterpart("notification retry {}", "Send again…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification test {}", "Send a test…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_ORDER),
-    Counterpart("patch run --vmid {}", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
+    Counterpart(r"patch (\d+) --dry-run", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
     Counterpart("patch show {}", "The order", "orders/{}", place="under Orders"),
     Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
     # A name may be that of a host, whose loss no page accepts.
@@ -81,7 +81,6 @@ COUNTERPARTS = (
     Counterpart("release-upgrade show {}", "Its readiness", _GUEST + "readiness", place="under Release upgrades"),
     Counterpart("report(?: --list)?", "Reports", "reports"),
     Counterpart("report {}", "The report", "reports/{}", place="under Reports"),
-    Counterpart("rollout plan", "The plan", "rollouts", place="on the rollout's page"),
     Counterpart("rollout show {}", "The rollout", "rollouts/{}", place="under Rollouts"),
     Counterpart("schedule add", "Add a schedule…", "new-schedule", "operator", "under Schedules"),
     Counterpart("schedule change .+ --careful", "Add the careful defaults…", "schedules", "operator", "under Edit"),

@@ -158,7 +158,7 @@ def with_restriction(
     """Return the body of a patch status with what an order has shown of the guest agent."""
     changed = dict(body)
     if report is not None and report.end == StepEnd.AGENT_RESTRICTED:
-        check = f"The daily check notices the change, and 'nanny-ops patch run --vmid {vmid}' does so at once."
+        check = f"The daily check notices the change, and 'nanny-ops patch {vmid} --dry-run' does so at once."
         changed[RESTRICTION] = f"{plain(reason)[:MAX_RESTRICTION]} {check}"
     elif has_succeeded or (report is not None and report.system is not None):  # its script has run
         changed.pop(RESTRICTION, None)

@@ -37,7 +37,7 @@ class RolloutKind(ParentKind[RolloutRequest, Order]):
     name = "rollout"
     noun = "rollout"
     request = RolloutRequest
-    placed_by = "POST /api/rollouts or 'nanny-ops rollout start'"
+    placed_by = "POST /api/rollouts or 'nanny-ops patch GUEST'"
 
     def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance by one step."""
@@ -121,7 +121,7 @@ def prepare(
     spec = msgspec.to_builtins({field.name: getattr(request, field.name) for field in fields(RolloutRequest)})
     plan = rollout_plan.make(tx, team_id, msgspec.convert(spec, RolloutRequest), now, only, start=start)
     if request.plan_hash and not rollout_plan.is_hash(request.plan_hash, plan.digest()):
-        raise Conflict("The plan does not have this hash any more; read it again with 'nanny-ops rollout plan'.")
+        raise Conflict("The plan does not have this hash any more; plan again, and give the new hash.")
     order = KIND.build(team_id, spec, person.id, now)
     return Prepared(order, Progress(order.id, team_id, request.name, "", window_id, "waiting", until=until), plan)
 

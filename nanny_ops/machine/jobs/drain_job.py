@@ -25,7 +25,7 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
     if problem := spec_problem(job.spec):
         return _result(Outcome.REFUSED, problem)
     if shutil.which("pvesh", path=path) is None:
-        return _result(Outcome.NO_PROXMOX, "This is not a Proxmox VE node; patch it with 'nanny-ops patch run'.")
+        return _result(Outcome.NO_PROXMOX, "This is not a Proxmox VE node; patch it with 'nanny-ops patch HOST'.")
     environ = {"PATH": path, "LC_ALL": "C", "HOME": "/root"}
     try:
         credentials = access.read(directory.parent)

@@ -135,7 +135,7 @@ class LocalUsers:
 
         def describe(tx: Tx) -> list[Loss]:
             found = forecast.of(Context(tx, self.get_person(tx), self.settings, now(), request))
-            if found.original:
+            if found.original and not losses.IS_DRY_RUN.get():
                 copies.keep(tx, found.original, now())
             return found.losses
 

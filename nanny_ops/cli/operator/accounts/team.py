@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.accounts.left_behind import EndLeftBehind
 from nanny_ops.cli.operator.accounts.user import ROLES, Email, Local
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.choice import choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import is_local
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, show, show_one
 from nanny_ops.errors import ValidationFailed
@@ -67,7 +67,7 @@ def rename(team: Named, name: Annotated[str, typer.Argument(help="The new name."
         typer.echo(f"{team} is called {calls.rename_team(team, name).name} now.")
 
 
-@app.command("remove")
+@app.command("remove", cls=WithDryRun)
 def remove(
     team: Named,
     purge: Annotated[

@@ -9,7 +9,7 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.support.choice import choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import find_agent
@@ -72,7 +72,7 @@ def list_enrollment(as_json: AsJson = False, limit: Limit = 500) -> None:
         show(client.tokens("enrollment-tokens", limit), FLEET, as_json=as_json)
 
 
-@fleet.command("revoke")
+@fleet.command("revoke", cls=WithDryRun)
 def revoke_enrollment(token_id: Annotated[str, id_argument("TOKEN", "enrollment-tokens", text=BY_NAME)]) -> None:
     """Revoke an enrollment token; enrolled machines are not affected."""
     with connect() as client:
@@ -110,7 +110,7 @@ def list_own(as_json: AsJson = False, limit: Limit = 500) -> None:
         show(client.tokens("tokens", limit), TOKEN_COLUMNS, as_json=as_json)
 
 
-@own.command("revoke")
+@own.command("revoke", cls=WithDryRun)
 def revoke(token_id: Annotated[str, id_argument("TOKEN", "tokens", text=BY_NAME)]) -> None:
     """Revoke a token."""
     with connect() as client:

@@ -11,7 +11,7 @@ from nanny_ops.cli.operator.accounts import left_behind, second_factor
 from nanny_ops.cli.operator.accounts.left_behind import EndLeftBehind
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.cli.operator.support.choice import choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.terminal import prompt, text_input
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, show, show_one
 from nanny_ops.client import Client
@@ -114,7 +114,7 @@ def password(email: Email, password_stdin: BothFromStdin = False, local: Local =
     typer.echo(f"{email} has {'a new' if changed else 'this'} password{'' if changed else ' already'}.")
 
 
-@app.command("remove")
+@app.command("remove", cls=WithDryRun)
 def remove(email: Email, end_left_behind: EndLeftBehind = False, local: Local = False) -> None:
     """Remove an account and its API tokens; its audit entries stay."""
     with accounts(local=local) as calls:

@@ -8,7 +8,7 @@ import typer
 
 from nanny_ops.cli.operator.agents import approval
 from nanny_ops.cli.operator.agents import update as updates
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.cli.operator.support.short_id import prefix_callback
@@ -125,7 +125,7 @@ def describe_pause(agent: Mapping[str, Any]) -> str:
     )
 
 
-@app.command("revoke")
+@app.command("revoke", cls=WithDryRun)
 def revoke(agent: Name) -> None:
     """Revoke an agent's credentials; it must enroll again."""
     with connect() as client:

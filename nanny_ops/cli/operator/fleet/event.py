@@ -35,7 +35,9 @@ OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target"})
 @app.command("list")
 def list_events(
     kind: Annotated[str, typer.Option(help="Only this kind (guest.started) or group (guest, node, quorum).")] = "",
-    about: Annotated[str, typer.Option(help="Only about this guest or node, or an object such as lxc/101.")] = "",
+    about: Annotated[
+        str, typer.Option("--about", "--guest", help="Only about this guest or node, or an object such as lxc/101.")
+    ] = "",
     as_json: AsJson = False,
     limit: Limit = 50,
     watch: Watched = False,

@@ -2,15 +2,15 @@
 
 import inspect
 import uuid
-from collections.abc import Callable
-from dataclasses import asdict, dataclass, fields
-from typing import Annotated, Any, get_args, get_type_hints
+from dataclasses import asdict, dataclass
+from typing import Annotated, Any, get_args
 
 import typer
 
 from nanny_ops.cli.operator.maintenance import maintenance_option, maintenance_view
 from nanny_ops.cli.operator.maintenance.maintenance_option import PANEL
 from nanny_ops.cli.operator.patching import patch_choice, patch_run
+from nanny_ops.cli.operator.support import shared_options
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, NounGroup
 from nanny_ops.cli.operator.support.credential import connect
@@ -70,20 +70,7 @@ class RawOptions(patch_run.RawOptions):
     until: Annotated[str, typer.Option(help="Time by which it must end (UTC, ISO 8601).", rich_help_panel=PANEL)] = ""
 
 
-def with_options(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options to a command, which gets them as ``**given``."""
-    hints, defaults = (
-        get_type_hints(RawOptions, include_extras=True),
-        {item.name: item.default for item in fields(RawOptions)},
-    )
-    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
-    added = [
-        inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=defaults[name], annotation=hints[name])
-        for name in (*inspect.get_annotations(RawOptions), *PATCH_OPTIONS)
-    ]
-    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
-    command.__annotations__ |= {item.name: item.annotation for item in added}
-    return command
+with_options = shared_options.from_fields(RawOptions, [*inspect.get_annotations(RawOptions), *PATCH_OPTIONS])
 
 
 @app.command("run")

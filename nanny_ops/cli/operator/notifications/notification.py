@@ -8,7 +8,7 @@ from typing import Annotated, get_args
 
 import typer
 
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.terminal import prompt, text_input
 from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, show, show_one
@@ -172,7 +172,7 @@ def retry(name: Name) -> None:
         typer.echo(f"Messages queued for {name}: {client.retry_notifications(name).pending}.")
 
 
-@app.command("remove")
+@app.command("remove", cls=WithDryRun)
 def remove(name: Name, as_json: AsJson = False) -> None:
     """Delete a target with its pending messages."""
     with connect() as client:

@@ -80,7 +80,7 @@ def run(
     if not (host or guest):
         raise SettingsError("Name the HOST, or a guest with --guest.")
     if kind == "patch":
-        warn_if_unprotected(given, "'nanny-ops patch run --careful'")
+        warn_if_unprotected(given, "'nanny-ops patch GUEST'")
     with connect() as client:
         agent_id, vmid = resolve_target(client, host, guest)
         request = {"agent_id": agent_id, **({"vmid": vmid} if vmid else {}), **given}

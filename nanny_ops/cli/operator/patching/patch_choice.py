@@ -34,6 +34,13 @@ def numbers(given: Iterable[str] | None) -> dict[str, Any]:
     return {name: value for name, value in found.items() if value}
 
 
+def numbers_and_names(guests: Iterable[str] | None) -> tuple[list[str], list[str]]:
+    """Split the values of ``--guest`` into VMIDs with their ranges, and names with their patterns."""
+    words = split_values(guests)
+    numeric = [word for word in words if word.isdecimal() or RANGE.fullmatch(word)]
+    return numeric, [word for word in words if word not in numeric]
+
+
 def for_careful(fields: Mapping[str, Any], typed: Collection[str]) -> dict[str, Any]:
     """Return the fields of an order or rollout, except those that have a careful default and were not typed."""
     defaults = careful.POLICY | careful.ROLLOUT

@@ -11,12 +11,18 @@ from typing import Annotated, Any
 
 import typer
 
-from nanny_ops.cli.operator.patching import exclusion_prompt, patch_careful, patch_choice, patch_result, patch_wait
-from nanny_ops.cli.operator.patching.patch_run import IMAGES_HELP, INCLUDE_HELD_HELP, OUTSIDE_DATA_HELP, UPDATERS_HELP
-from nanny_ops.cli.operator.support import guest_as_package
+from nanny_ops.cli.operator.patching import (
+    exclusion_prompt,
+    patch_careful,
+    patch_choice,
+    patch_result,
+    patch_run,
+    patch_wait,
+)
+from nanny_ops.cli.operator.support import guest_as_package, shared_options
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
-from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, Yes, find_target
+from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
@@ -32,20 +38,26 @@ DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the pro
 MORE = "More"
 CHECKING = "Checking for updates."
 DRY_RUN: dict[str, Any] = {"mode": "dry-run", "protect": "none", "probes": []}
+#: The options that are declared in ``RawOptions``, each with its field of the policy.
+SHARED = {
+    **{name: name for name in ("only", "include_held", "autoremove", "repair", "start_stopped", "accept_outside_data")},
+    "cve": "cves",
+    "images": "update_images",
+    "updaters": "run_updaters",
+    "script": "script_id",
+}
+ExcludeGuest = Annotated[
+    list[str] | None, typer.Option(metavar="GUEST", help="With --all or --tag: not this guest.", rich_help_panel=MORE)
+]
 IgnoreExclusion = Annotated[
     bool, typer.Option("--ignore-exclusion", help="Patch a guest that is left alone, this time.", rich_help_panel=MORE)
 ]
 AcceptLoss = Annotated[
     bool, typer.Option("--accept-loss", help="What an earlier patch broke needs no repair.", rich_help_panel=MORE)
 ]
-StartStopped = Annotated[
-    bool, typer.Option("--start-stopped", help="Start a stopped guest, and stop it again.", rich_help_panel=MORE)
-]
 Rehearse = Annotated[
     bool, typer.Option("--rehearse", help="Try it on a clone of each container first.", rich_help_panel=MORE)
 ]
-IncludeHeld = Annotated[list[str] | None, typer.Option(metavar="PACKAGE", help=INCLUDE_HELD_HELP, rich_help_panel=MORE)]
-OutsideData = Annotated[list[str] | None, typer.Option(metavar="NAME", help=OUTSIDE_DATA_HELP, rich_help_panel=MORE)]
 Names = Annotated[list[str] | None, typer.Argument(metavar="TARGET", help="Names or numbers of guests, or one host.")]
 Careful = Annotated[bool, typer.Option("--careful", help="Add a schedule's canary, search, recheck and report.")]
 Tags = Annotated[
@@ -68,31 +80,29 @@ class _Manner:
     fail_on: str
 
 
+@shared_options.from_fields(patch_run.RawOptions, SHARED)
 def now(
     ctx: typer.Context,
     names: Names = None,
     everything: Annotated[bool, typer.Option("--all", help="All running guests; implies --careful.")] = False,
     tags: Tags = None,
+    exclude_guest: ExcludeGuest = None,
     is_careful: Careful = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only check for updates, and list them.")] = False,
     security_only: Annotated[bool, typer.Option("--security-only", help="Install only security updates.")] = False,
     exclude: Annotated[list[str] | None, typer.Option(help="Packages to skip; repeatable.")] = None,
-    include_held: IncludeHeld = None,
     ignore_exclusion: IgnoreExclusion = False,
     accept_loss: AcceptLoss = False,
-    images: Annotated[bool, typer.Option("--images", help=IMAGES_HELP, rich_help_panel=MORE)] = False,
-    updaters: Annotated[bool, typer.Option("--updaters", help=UPDATERS_HELP, rich_help_panel=MORE)] = False,
-    accept_outside_data: OutsideData = None,
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
     rollback: Rollback = "auto",
-    start_stopped: StartStopped = False,
     rehearse: Rehearse = False,
     fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=MORE)] = "",
-    host: AsHost = False,
+    host: Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=MORE)] = False,
     yes: Yes = False,
     quiet: Quiet = False,
-    no_wait: NoWait = False,
+    no_wait: Annotated[bool, typer.Option("--no-wait", help=NO_WAIT_HELP, rich_help_panel=MORE)] = False,
     as_json: AsJson = False,
+    **given: Any,
 ) -> None:
     """Patch guests safely; 'now' may be left out.
 
@@ -101,20 +111,21 @@ def now(
     names, tags = patch_choice.split_values(names) or names or [], patch_choice.split_values(tags)
     if sum(map(bool, (names, tags, everything))) != 1 or (host and not names):
         raise SettingsError("Name the guests, as in 'nanny-ops patch 101', or give either --all or --tag TAG.")
+    if names and exclude_guest:
+        raise SettingsError("--exclude-guest is for --all and --tag; name only the guests that you want to patch.")
     is_careful, manner = is_careful or not names, _Manner(yes, quiet, no_wait, as_json, fail_on)
     _check_options(manner, is_careful=is_careful, dry_run=dry_run, accept_loss=accept_loss)
-    policy: dict[str, Any] = {"security_only": security_only, "exclude": patch_choice.split_values(exclude)}
-    policy |= {"start_stopped": start_stopped, "rehearse": rehearse, "run_updaters": updaters}
-    policy |= {"update_images": images, "accept_outside_data": patch_choice.split_values(accept_outside_data)}
-    policy |= {"include_held": patch_choice.split_values(include_held), "rollback": rollback}
+    order, _, left_out = patch_run.parse(patch_run.RawOptions(exclude=exclude, exclude_guest=exclude_guest, **given))
+    policy = {field: order[field] for field in ("exclude", *SHARED.values())}
+    policy |= {"security_only": security_only, "rehearse": rehearse, "rollback": rollback}
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in names]
         found = list({target.label: target for target in named}.values())
-        guest_as_package.check(client, policy["exclude"], is_quiet=quiet)
+        guest_as_package.check(client, policy["exclude"], is_selection=not names, is_quiet=quiet)
         if dry_run:
-            code = _look(client, found, tags, policy, manner)
+            code = _look(client, found, _selection([], tags, left_out), policy, manner)
         elif is_careful:
-            request = _selection(found, tags) | {"policy": policy | {"ignore_exclusion": ignore_exclusion}}
+            request = _selection(found, tags, left_out) | {"policy": policy | {"ignore_exclusion": ignore_exclusion}}
             code = _patch_carefully(client, request | {"reboot": "never"} if no_reboot else request, manner)
         else:
             guests = [one.guest for one in found]
@@ -137,12 +148,12 @@ def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_l
         raise SettingsError("A careful patch fails exactly if a guest needs attention; leave --fail-on out.")
 
 
-def _selection(targets: list[Target], tags: list[str]) -> dict[str, Any]:
+def _selection(targets: list[Target], tags: list[str], left_out: dict[str, Any]) -> dict[str, Any]:
     """Return the name and the selection of a rollout of these guests, of those with the tags, or else of all."""
     if tags:
-        return {"name": f"tag {', '.join(tags)}"[:128], "select": {"tags": tags}}
+        return {"name": f"tag {', '.join(tags)}"[:128], "select": {"tags": tags}, "exclude": left_out}
     if not targets:
-        return {"name": "all guests", "select": {}, "all": True}
+        return {"name": "all guests", "select": {}, "all": True, "exclude": left_out}
     guests = [target.guest for target in targets if target.guest]
     if len(guests) < len(targets):
         raise SettingsError("--careful is for guests, since a host has no snapshot. Use 'nanny-ops node patch NODE'.")
@@ -152,13 +163,15 @@ def _selection(targets: list[Target], tags: list[str]) -> dict[str, Any]:
     }
 
 
-def _look(client: Client, targets: list[Target], tags: list[str], policy: dict[str, Any], manner: _Manner) -> int:
-    """Make a dry run, and return the exit code."""
+def _look(
+    client: Client, targets: list[Target], selection: dict[str, Any], policy: dict[str, Any], manner: _Manner
+) -> int:
+    """Make a dry run of the targets, or else of the selection, and return the exit code."""
     if targets:
         request = _request(targets, policy | DRY_RUN, reboots=False)
         _plan(client, request, len(targets))
     else:
-        request = _selection([], tags) | {"policy": policy | DRY_RUN, "by_hand": True}
+        request = selection | {"policy": policy | DRY_RUN, "by_hand": True}
         request["rings"] = [careful.ring_by_hand(MAX_TARGETS)]
     ended = _run(client, request, manner, DOING | {"patch": CHECKING})
     if ended is None:

@@ -1,9 +1,8 @@
 """``nanny-ops patch run``: one order, or with selection options one for each matching target."""
 
-import inspect
 import uuid
 from dataclasses import asdict, dataclass, fields, replace
-from typing import Annotated, Any, get_args, get_type_hints
+from typing import Annotated, Any, get_args
 
 import typer
 
@@ -11,7 +10,7 @@ from nanny_ops.cli.operator.patching import patch_choice
 from nanny_ops.cli.operator.patching.patch_batch import EMPTY, follow_batch, show_batch
 from nanny_ops.cli.operator.patching.patch_view import follow
 from nanny_ops.cli.operator.patching.patch_wait import Waiter
-from nanny_ops.cli.operator.support import guest_as_package
+from nanny_ops.cli.operator.support import guest_as_package, shared_options
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING
 from nanny_ops.cli.operator.support.choice import choice as one_of
 from nanny_ops.cli.operator.support.command_group import typed_options
@@ -33,6 +32,7 @@ Words = list[str] | None
 Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapshot, health check and rollback.")]
 
 
+GUEST_FORMS = "names or VMIDs, a range such as 100-120, or a pattern such as 'web*'."
 EXCLUDE_HELP = "Packages to skip; repeatable or comma-separated."
 INCLUDE_HELD_HELP = "Install this suspect although it is held; repeatable."
 IMAGES_HELP = "Also update the images of Docker Compose projects."
@@ -54,10 +54,12 @@ class RawOptions:
 
     agent: Annotated[str, typer.Option(help="The agent's host name or id; not needed with --guest.")] = ""
     guest: Annotated[Words, typer.Option("--guest", "--lxc", help="A guest's number or name; repeatable.")] = None
-    vmid: Annotated[Words, typer.Option(help="Guests by number: 100, or 100-120.", rich_help_panel=TARGETS_PANEL)] = (
-        None
-    )
-    name: Annotated[Words, typer.Option(help="By name; 'web*' is a pattern.", rich_help_panel=TARGETS_PANEL)] = None
+    vmid: Annotated[
+        Words, typer.Option(help="Guests by number: 100, or 100-120.", hidden=True, rich_help_panel=TARGETS_PANEL)
+    ] = None
+    name: Annotated[
+        Words, typer.Option(help="By name; 'web*' is a pattern.", hidden=True, rich_help_panel=TARGETS_PANEL)
+    ] = None
     tag: Annotated[Words, typer.Option(help="With a tag.", rich_help_panel=TARGETS_PANEL)] = None
     pool: Annotated[Words, typer.Option(help="In a pool.", rich_help_panel=TARGETS_PANEL)] = None
     node: Annotated[Words, typer.Option(help="The guests on a node, not the node.", rich_help_panel=TARGETS_PANEL)] = (
@@ -83,8 +85,15 @@ class RawOptions:
     preview: Annotated[
         bool, typer.Option("--preview", help="Only list the selected targets.", rich_help_panel=TARGETS_PANEL)
     ] = False
-    exclude_vmid: Annotated[Words, typer.Option(help="Exclude guests by ID.", rich_help_panel=TARGETS_PANEL)] = None
-    exclude_name: Annotated[Words, typer.Option(help="Exclude by name.", rich_help_panel=TARGETS_PANEL)] = None
+    exclude_guest: Annotated[
+        Words, typer.Option(metavar="GUEST", help=f"Not these guests: {GUEST_FORMS}", rich_help_panel=TARGETS_PANEL)
+    ] = None
+    exclude_vmid: Annotated[
+        Words, typer.Option(help="Exclude guests by ID.", hidden=True, rich_help_panel=TARGETS_PANEL)
+    ] = None
+    exclude_name: Annotated[
+        Words, typer.Option(help="Exclude by name.", hidden=True, rich_help_panel=TARGETS_PANEL)
+    ] = None
     exclude_tag: Annotated[Words, typer.Option(help="Exclude by tag.", rich_help_panel=TARGETS_PANEL)] = None
     exclude_pool: Annotated[Words, typer.Option(help="Exclude by pool.", rich_help_panel=TARGETS_PANEL)] = None
     exclude_node: Annotated[Words, typer.Option(help="Exclude by node.", rich_help_panel=TARGETS_PANEL)] = None
@@ -220,7 +229,8 @@ class RawOptions:
     as_json: AsJson = False
 
 
-def run(context: typer.Context, careful: bool, **given: Any) -> None:
+@shared_options.from_fields(RawOptions, [field.name for field in fields(RawOptions)])
+def run(context: typer.Context, careful: Careful = False, **given: Any) -> None:
     """Order a dry run, or with --careful an update, on one target or a selection."""
     typed = _checked(RawOptions(**given))
     order, select, exclusions = parse(typed)
@@ -243,21 +253,6 @@ def run(context: typer.Context, careful: bool, **given: Any) -> None:
         patch_choice.explain(select, order)
     body = {"order": order, "select": select, "exclude": exclusions, "all": typed.every, "dry": typed.preview}
     _run_many(typed, body)
-
-
-#: typer reads the options of a command from its signature: here they are the fields of a class.
-HINTS = get_type_hints(RawOptions, include_extras=True) | {"context": typer.Context, "careful": Careful}
-run.__signature__ = inspect.Signature(  # type: ignore[attr-defined]
-    [
-        inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=default, annotation=HINTS[name])
-        for name, default in (
-            ("context", inspect.Parameter.empty),
-            ("careful", False),
-            *((field.name, field.default) for field in fields(RawOptions)),
-        )
-    ]
-)
-run.__annotations__ = HINTS
 
 
 def _checked(typed: RawOptions) -> RawOptions:
@@ -317,13 +312,14 @@ def _select(typed: RawOptions) -> dict[str, Any]:
 
 
 def _exclusions(typed: RawOptions) -> dict[str, Any]:
+    numbers, names = patch_choice.numbers_and_names(typed.exclude_guest)
     named = {
-        "names": typed.exclude_name,
+        "names": [*(typed.exclude_name or ()), *names],
         "tags": typed.exclude_tag,
         "pools": typed.exclude_pool,
         "nodes": typed.exclude_node,
     }
-    return {**_split_options(named), **patch_choice.numbers(typed.exclude_vmid)}
+    return {**_split_options(named), **patch_choice.numbers([*(typed.exclude_vmid or ()), *numbers])}
 
 
 def _run_one(typed: RawOptions, guest: str, order: dict[str, Any]) -> None:
@@ -366,7 +362,7 @@ def _run_many(typed: RawOptions, body: dict[str, Any]) -> None:
     with connect() as client:
         guest_as_package.check(client, body["order"]["exclude"], is_selection=True, is_quiet=typed.quiet)
         if typed.guest:
-            body["select"] = {"vmids": _vmids(client, agent, patch_choice.split_values(typed.guest))}
+            body["select"] = {"vmids": vmids_of(client, agent, patch_choice.split_values(typed.guest))}
         if agent:
             select = {**body["select"], "agents": [find_agent(client, agent)["agent_id"]]}
             body["select"] = {"kinds": ["lxc", "qemu"], **select}
@@ -386,7 +382,7 @@ def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     """Return the agent and the guest's VMID; the agent that reported a guest can also reach it."""
     if agent:
         return find_agent(client, agent)["agent_id"], guest if is_vmid(guest) else str(
-            _vmids(client, agent, [guest])[0]
+            vmids_of(client, agent, [guest])[0]
         )
     if not guest:
         raise SettingsError("Name the targets: --agent for a host, --guest for a guest, or a selection such as --all.")
@@ -394,7 +390,7 @@ def resolve_target(client: Client, agent: str, guest: str) -> tuple[str, str]:
     return found["agent_id"], f"{found['kind']}-{found['vmid']}"
 
 
-def _vmids(client: Client, agent: str, guests: list[str]) -> list[int]:
+def vmids_of(client: Client, agent: str, guests: list[str]) -> list[int]:
     """Return the numbers of guests; with an agent, of those on its node. Raises NotFound, Conflict."""
     known = client.inventory("guests", 100_000)
     if agent:
@@ -403,7 +399,7 @@ def _vmids(client: Client, agent: str, guests: list[str]) -> list[int]:
     vmids = [pick(known, guest, GUEST_NAMES, "guest")["vmid"] for guest in guests]
     for vmid in vmids:
         if sum(guest["vmid"] == vmid for guest in known) > 1:
-            raise Conflict(f"Several clusters have a guest {vmid}; give --vmid with --cluster.")
+            raise Conflict(f"Several clusters have a guest {vmid}; select it by its number and --cluster.")
     return vmids
 
 

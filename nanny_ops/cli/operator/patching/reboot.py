@@ -10,13 +10,13 @@ import typer
 from nanny_ops.cli.operator.patching.order import follow_order, show_orders, show_status
 from nanny_ops.cli.operator.patching.patch_run import resolve_target
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus
-from nanny_ops.cli.operator.support.command_group import Noun, with_default
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import ALL, Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
-from nanny_ops.cli.terminal import prompt
+from nanny_ops.cli.terminal import losses, prompt
 from nanny_ops.cli.terminal.table import AsJson, Limit, moment, print_lines, shortened, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
@@ -36,7 +36,7 @@ Force = Annotated[
 ]
 
 
-@app.command("now")
+@app.command("now", cls=WithDryRun)
 def now(
     ctx: typer.Context,
     target: TargetName,
@@ -51,6 +51,7 @@ def now(
 
     It asks first, and waits until the target is up again; the exit code is 1 unless that is confirmed.
     """
+    yes = yes or losses.IS_DRY_RUN.get()
     if as_json and not yes:
         raise SettingsError("With --json nothing is asked; give --yes.")
     with connect() as client:

@@ -89,7 +89,9 @@ def run(
         list[str] | None, typer.Option("--new-host", help="NAME=ADDRESS of a host without agent; repeatable.")
     ] = None,
     host_keys: Annotated[Path | None, typer.Option(help="Host keys to trust in this run, from ssh-keyscan.")] = None,
-    check: Annotated[bool, typer.Option("--check", help="Change nothing; show what would change.")] = False,
+    check: Annotated[
+        bool, typer.Option("--dry-run", "--check", help="Change nothing; show what would change.")
+    ] = False,
     no_check_first: Annotated[
         bool, typer.Option("--no-check-first", help="Run without a prior check; needs a reason.")
     ] = False,
@@ -99,7 +101,7 @@ def run(
     watch: Watch = False,
     as_json: AsJson = False,
 ) -> None:
-    """Run a playbook; one that makes changes needs a successful --check first."""
+    """Run a playbook; one that makes changes needs a successful --dry-run first."""
     body: dict[str, Any] = {
         "playbook": name,
         "limit": limit or [],

@@ -24,7 +24,7 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
 
-app = Noun("Patch many targets ring by ring.")
+app = Noun("Follow, approve and stop rollouts; a schedule or 'nanny-ops patch' starts one.")
 COLUMNS: dict[str, Column] = {
     "rollout": "id",
     "name": "name",
@@ -100,7 +100,7 @@ def _terms(given: dict[str, Any]) -> dict[str, Any]:
     if terms["select"] or terms["all"]:
         return terms
     if not given["cve"]:
-        raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
+        raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")
     return terms | {"select": EVERY_KIND}
 
 

@@ -1,17 +1,17 @@
 """The options of a rollout: those of ``patch run``, with rings, reboots and approvals."""
 
-import inspect
 import re
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields
-from typing import Annotated, Any, get_args, get_type_hints
+from collections.abc import Mapping
+from dataclasses import dataclass, fields, replace
+from typing import Annotated, Any, get_args
 
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_run
-from nanny_ops.cli.operator.patching.patch_run import METHOD_PANEL, Words
-from nanny_ops.cli.operator.support import repetition
+from nanny_ops.cli.operator.patching.patch_run import METHOD_PANEL, TARGETS_PANEL, Words
+from nanny_ops.cli.operator.support import repetition, shared_options
 from nanny_ops.cli.operator.support.choice import choice
+from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration, parse_duration
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.patch_order import UntestedRule
@@ -20,9 +20,7 @@ from nanny_ops.protocol.verdict import HaltOn
 
 PANEL = "Rollout"
 #: Options of ``patch run`` that are about a single order or about that command's output.
-LEFT_OUT = frozenset(
-    {"agent", "guest", "preview", "as_shown", "expires_at", "watch", "wait", "quiet", "fail_on", "as_json"}
-)
+LEFT_OUT = frozenset({"agent", "preview", "as_shown", "expires_at", "watch", "wait", "quiet", "fail_on", "as_json"})
 RING = (
     "canary, tag=TAG, name=PATTERN or N%, then any of concurrency=N, bake=30m, failures=N or N%, accept=OUTCOME, "
     "label=TEXT"
@@ -31,10 +29,35 @@ LISTS = {"tag": "tags", "name": "names", "accept": "accept"}
 NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failures", "failures%": "max_failure_percent"}
 
 
+def _of_one_form(context: typer.Context, guests: Words) -> Words:
+    """Return only names, or only numbers: a selection with both would take the guests that match both."""
+    numbers, names = patch_choice.numbers_and_names(guests)
+    if context.resilient_parsing or not guests:
+        return guests
+    if not (numbers or names):  # as from an unset variable; without a selection, a schedule takes all guests
+        raise SettingsError("--guest is empty; give a guest's name or VMID.")
+    if not (numbers and names):
+        return guests
+    if any(re.search(r"[*?\[]", name) for name in names):
+        raise SettingsError("--guest cannot mix a pattern with VMIDs; give the names of those guests.")
+    with connect() as client:
+        return [*numbers, *map(str, patch_run.vmids_of(client, "", names))]
+
+
 @dataclass(frozen=True, kw_only=True)
 class Terms(patch_run.RawOptions):
     """The options, as typed."""
 
+    guest: Annotated[
+        Words,
+        typer.Option(
+            "--guest",
+            metavar="GUEST",
+            help=f"Only these guests: {patch_run.GUEST_FORMS}",
+            callback=_of_one_form,
+            rich_help_panel=TARGETS_PANEL,
+        ),
+    ] = None
     # A common option in "patch run"; here the help has no room for it.
     exclude: Annotated[Words, typer.Option(help=patch_run.EXCLUDE_HELP, rich_help_panel=METHOD_PANEL)] = None
     ring: Annotated[Words, typer.Option(help=f"Add a ring; comma-separated: {RING}.", rich_help_panel=PANEL)] = None
@@ -94,26 +117,14 @@ class Terms(patch_run.RawOptions):
     ] = 72
 
 
-def with_terms(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options to a command, which gets them as ``**given``, except those that it declares itself."""
-    own = [item for item in inspect.signature(command).parameters.values() if item.kind is not item.VAR_KEYWORD]
-    left_out = LEFT_OUT.union(item.name for item in own)
-    hints = {name: hint for name, hint in get_type_hints(Terms, include_extras=True).items() if name not in left_out}
-    added = [
-        inspect.Parameter(
-            field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default, annotation=hints[field.name]
-        )
-        for field in fields(Terms)
-        if field.name in hints
-    ]
-    command.__signature__ = inspect.Signature([*own, *added])  # type: ignore[attr-defined]
-    command.__annotations__ |= hints
-    return command
+with_terms = shared_options.from_fields(Terms, [field.name for field in fields(Terms) if field.name not in LEFT_OUT])
 
 
 def to_terms(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of RolloutTerms for the options. Raises SettingsError."""
     typed = Terms(**given)
+    numbers, names = patch_choice.numbers_and_names(typed.guest)
+    typed = replace(typed, vmid=[*(typed.vmid or ()), *numbers], name=[*(typed.name or ()), *names])
     policy, select, exclude = patch_run.parse(typed)
     return {
         "policy": policy,

@@ -15,9 +15,9 @@ from nanny_ops.protocol.schedule import Schedule
 
 #: The option for each field of a schedule's ``exclude``.
 OPTIONS = {
-    "vmids": "--exclude-vmid",
-    "ranges": "--exclude-vmid",
-    "names": "--exclude-name",
+    "vmids": "--exclude-guest",
+    "ranges": "--exclude-guest",
+    "names": "--exclude-guest",
     "tags": "--exclude-tag",
     "pools": "--exclude-pool",
     "nodes": "--exclude-node",

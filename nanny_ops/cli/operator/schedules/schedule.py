@@ -2,6 +2,7 @@
 
 # ruff: noqa: ARG001  options are read from the context, which knows whether they were typed
 
+import shlex
 import sys
 from dataclasses import asdict, fields
 from functools import cache, partial
@@ -15,7 +16,7 @@ from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import to_terms, with_terms
 from nanny_ops.cli.operator.schedules import lost_exclusion, schedule_help, schedule_option, schedule_view
 from nanny_ops.cli.operator.support import guest_as_package, time_of_day
-from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, typed_options
+from nanny_ops.cli.operator.support.command_group import Noun, NounGroup, WithDryRun, typed_options
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
@@ -137,7 +138,7 @@ def add(
     )
     request |= _when(window, start, length, time_zone) | ({"careful": True} if is_careful else {})
     if not (request.get("select") or request.get("all")):
-        raise SettingsError("Select the targets with --tag, --vmid, --node or the like, or give --all.")
+        raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")
     if request["maintenance"] is None:
         if not (only_preview or start or is_careful):  # a preview begins with it
             patch_choice.warn_if_unprotected(request["policy"])
@@ -149,6 +150,7 @@ def add(
         schedule_view.show_preview(added, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(added, "added", as_json=as_json)
+        _warn_of_dry_run(added, typed)
 
 
 @app.command("list")
@@ -233,6 +235,7 @@ def change(
         schedule_view.show_preview(changed, NOT_STORED, as_json=as_json)
     else:
         schedule_view.show_stored(changed, "changed", as_json=as_json)
+        _warn_of_dry_run(changed, typed)
 
 
 @app.command("pause")
@@ -274,9 +277,13 @@ def run_now(
     duration: Annotated[str, typer.Option(help="Length of the window that opens now.", metavar="DURATION")] = "4h",
     force: Annotated[bool, typer.Option("--force", help="Also during a blackout.")] = False,
     watch: Annotated[bool, typer.Option("--watch", help="Follow its work to the end.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what its next run will do.")] = False,
     as_json: AsJson = False,
 ) -> None:
     """Run a schedule now."""
+    if dry_run:
+        preview(schedule, as_json=as_json)
+        return
     with connect() as client:
         started = client.run_schedule(schedule, duration_seconds=parse_duration(duration), force=force)
         run = started.last_run
@@ -329,12 +336,21 @@ def export(schedule: Only = "") -> None:
         sys.stdout.buffer.write(client.schedule_feed(schedule))
 
 
-@app.command("remove")
+@app.command("remove", cls=WithDryRun)
 def remove(schedule: Name) -> None:
     """Delete a schedule with its own window, and abort its work."""
     with connect() as client:
         client.remove_schedule(schedule)
     typer.echo(f"The schedule {schedule} was removed.")
+
+
+def _warn_of_dry_run(stored: Schedule, typed: dict[str, Any]) -> None:
+    """Explain ``--dry-run``, which elsewhere changes nothing; here released scripts store a schedule with it."""
+    if typed.get("apply") is False:
+        warn(
+            "The schedule is stored, and its runs install nothing. To look without storing, give --preview. "
+            f"To take back --dry-run: nanny-ops schedule change {shlex.quote(stored.name)} --apply"
+        )
 
 
 def _headline(client: Client, run_id: str) -> str:

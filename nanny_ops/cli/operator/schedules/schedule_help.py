@@ -10,12 +10,12 @@ from nanny_ops.protocol.logic import careful
 
 #: The options that the short help explains, as they are typed.
 EVERYDAY = {
-    "--tag TAG": "Only the guests with this tag; by default all.",
-    "--exclude-name GUEST": "Not this guest; see also 'nanny-ops guest exclude'.",
+    "--guest GUEST": "Only this guest, by name or VMID; by default all.",
+    "--tag TAG": "Only the guests with this tag.",
+    "--exclude-guest GUEST": "Not this guest; see also 'nanny-ops guest exclude'.",
     "--security-only": "Install only security updates.",
     "--reboot WHEN": "never, if-required (the default) or always.",
     "--exclude PACKAGE": "Do not update this package.",
-    "--duration 4h": "How long patches may begin.",
     "--time-zone ZONE": "Such as Europe/Berlin; by default that of the nodes.",
     "--preview": "Only say what would happen; store nothing.",
 }

@@ -13,6 +13,7 @@ from nanny_ops.protocol.maintenance import MaintenanceOptions
 _DRAIN = {name.removesuffix("_seconds"): name for name in vars(MaintenanceOptions())} | {"max_wait": "wait_seconds"}
 #: Valid values for the options that do not take "1"; see :func:`_fields_of`.
 _SAMPLES = {"ring": ["1%"], "probe": ["services"], "vmid": ["1", "1-2"], "exclude_vmid": ["1", "1-2"]}
+_SAMPLES |= {"guest": ["1", "1-2", "a"], "exclude_guest": ["1", "1-2", "a"]}
 _NESTED = ("policy", "select", "exclude")
 #: The name of a schedule that is given only a time.
 DEFAULT_NAME = "patch-night"
@@ -32,7 +33,7 @@ def new_time(words: Sequence[str], option: str | None) -> str | None:
     text = " ".join(words)
     if not text:
         return option
-    # Proxmox VE's syntax would read a stray number, as in '--exclude-vmid 101 5', as a minute of each hour.
+    # Proxmox VE's syntax would read a stray number, as in '--exclude-guest 101 5', as a minute of each hour.
     if option or not (re.search(r"[:*@]|^(dai|week|month)ly$", with_24_hours(text)) or _WEEKDAYS.fullmatch(text)):
         raise SettingsError(
             f"'{text}' was not understood. Give one time, as in 'nanny-ops schedule change NAME sun 03:00', and "

@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from nanny_ops.cli.operator.scripts import offline_key
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.terminal import prompt
@@ -55,7 +55,7 @@ def list_keys(as_json: AsJson = False) -> None:
         show([asdict(key) for key in client.signing_keys()], COLUMNS, as_json=as_json)
 
 
-@app.command("retire")
+@app.command("retire", cls=WithDryRun)
 def retire(key: KeyName) -> None:
     """Retire a key permanently."""
     with connect() as client:

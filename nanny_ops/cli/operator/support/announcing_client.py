@@ -8,7 +8,7 @@ import httpx
 
 from nanny_ops.cli.terminal import losses
 from nanny_ops.client import Client
-from nanny_ops.errors import NannyError, NotFound
+from nanny_ops.errors import Conflict, NannyError, NotFound
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss, LossRequest
 
@@ -27,7 +27,7 @@ class AnnouncingClient(Client):
             method=cast("Any", method),
             path=f"{path}?{urlencode(parts['query'])}" if parts.get("query") else path,
             body={name: value for name, value in body.items() if name not in SECRETS},
-            keep=True,
+            keep=not losses.IS_DRY_RUN.get(),
         )
         if losing_acts.find(request) is None:
             return super()._send(method, path, **parts)
@@ -35,16 +35,20 @@ class AnnouncingClient(Client):
             return super()._send(method, path, **parts)
 
     def _losses_of(self, request: LossRequest) -> list[Loss]:
-        """Return the losses. No error ends the command here: its message and exit code are those of the request."""
+        """Return the losses. Only a dry run fails here; otherwise the request itself reports an error."""
         try:
             found = self.losses(request)
         except NotFound:
             return [_unknown("The control plane is older than 0.6.0.")]
         except NannyError as error:
+            if losses.IS_DRY_RUN.get():
+                raise
             return [_unknown(error.message)]
         return [_unknown(found.refusal)] if found.refusal else found.losses
 
 
 def _unknown(reason: str) -> Loss:
+    if losses.IS_DRY_RUN.get():
+        raise Conflict(reason)
     text = f"It is not known what this removes or replaces, and no copy is kept. {reason}"
     return Loss(code="unknown", text=text)

@@ -3,24 +3,24 @@
 import copy
 import re
 import textwrap
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from typing import Any
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import ignored_option, repetition
+from nanny_ops.cli.operator.support import ignored_option, reference_only, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
 from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
-from nanny_ops.cli.terminal.losses import IS_QUIET
+from nanny_ops.cli.terminal.losses import IS_DRY_RUN, IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound
 
 #: Lines of a default terminal; groups of options that do not fit are listed by name only.
 SCREEN = 24
-WIDE, HELP_ALL = "--wide", "--help-all"
+WIDE, HELP_ALL, DRY_RUN = "--wide", "--help-all", "--dry-run"
 #: Options that choose how rows are shown, not which.
 DISPLAY_OPTIONS = frozenset({"as_json", "limit", "watch", "every", "local", "wide"})
 #: Flags that widen a list, by their names on the command line.
@@ -102,6 +102,20 @@ class NounGroup(TyperGroup):
         self.format_commands(ctx, formatter)
         _write_section(self.get_params(ctx), ctx, formatter, "Options")
 
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        """Write a line for each command that is taught."""
+        self._hide_second_ways(ctx)
+        super().format_commands(ctx, formatter)
+
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        """Return the commands that are taught, or the options."""
+        self._hide_second_ways(ctx)
+        return super().shell_complete(ctx, incomplete)
+
+    def _hide_second_ways(self, ctx: Any) -> None:
+        for verb in self.commands.keys() - reference_only.taught_verbs(ctx):
+            self.commands[verb].hidden = True
+
 
 def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d") -> type[NounGroup]:
     """Return a group whose verb may be left out: ``patch 107`` is ``patch now 107``.
@@ -125,6 +139,11 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
                 _check_verb(ctx, args)
             return super().parse_args(ctx, [chosen, *args])
 
+        def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+            """Also offer the options and the argument of the verb that may be left out."""
+            found = [*_first_words(self.commands[verb], ctx, incomplete), *super().shell_complete(ctx, incomplete)]
+            return list({item.value: item for item in found}.values())
+
         def format_help(self, ctx: Any, formatter: Any) -> None:
             """Write the options of the verb that may be left out, and then the commands.
 
@@ -143,11 +162,19 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
             if whole.getvalue().count("\n") <= SCREEN:
                 formatter.buffer = whole.buffer
             elif arguments:
-                formatter.buffer = [*page.buffer, f"\nCommands: {' '.join(self.list_commands(ctx))}\n"]
+                formatter.buffer = [*page.buffer, f"\nCommands: {' '.join(reference_only.taught_verbs(ctx))}\n"]
             else:
                 super().format_help(ctx, formatter)
 
     return DefaultVerb
+
+
+def _first_words(command: Any, ctx: Any, incomplete: str) -> list[Any]:
+    """Return the completions of the first word after a command."""
+    arguments = typed_line.arguments_of(command.get_params(ctx))
+    if arguments and not incomplete.startswith("-"):
+        return list(arguments[0].shell_complete(ctx, incomplete))
+    return list(command.shell_complete(ctx, incomplete))
 
 
 def _check_verb(ctx: Any, args: list[str]) -> None:
@@ -222,6 +249,10 @@ class NounCommand(TyperCommand):
                 break
         formatter.buffer = page.buffer
 
+    def shell_complete(self, ctx: Any, incomplete: str) -> list[Any]:
+        """Return the options, each by the name that is taught."""
+        return [item for item in super().shell_complete(ctx, incomplete) if item.value not in reference_only.SPELLINGS]
+
     def invoke(self, ctx: Any) -> Any:
         """Run the command, and make its options available to its tables."""
         names = cache(_names)
@@ -241,6 +272,23 @@ class NounCommand(TyperCommand):
             ctx.meta[HELP_ALL] = True
             typer.echo(ctx.get_help())
             ctx.exit()
+
+
+class WithDryRun(NounCommand):
+    """A command whose only change is one request with losses; ``--dry-run`` ends it before that request."""
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        """Return all options, with ``--dry-run`` before ``--help``."""
+        *params, last = super().get_params(ctx)
+        return [*params, _flag(last, DRY_RUN, "Only say what would be lost.", _remember), last]
+
+    def invoke(self, ctx: Any) -> Any:
+        """Run the command."""
+        token = IS_DRY_RUN.set(bool(ctx.meta.get(DRY_RUN)))
+        try:
+            return super().invoke(ctx)
+        finally:
+            IS_DRY_RUN.reset(token)
 
 
 def empty_message(ctx: Any) -> str:
@@ -300,8 +348,8 @@ def _flag(like: Any, name: str, text: str, callback: Callable[..., None]) -> Any
     return clone
 
 
-def _remember(ctx: Any, _param: Any, value: bool) -> None:
-    ctx.meta[WIDE] = value
+def _remember(ctx: Any, param: Any, value: bool) -> None:
+    ctx.meta[param.opts[0]] = value
 
 
 def _groups(params: list[Any]) -> Groups:
@@ -343,7 +391,7 @@ def _fits(page: Any, ctx: Any) -> bool:
 
 
 def _write_section(params: Iterable[Any], ctx: Any, formatter: Any, title: str) -> None:
-    rows = [entry(param, ctx) for param in params if not param.hidden]
+    rows = [entry(param, ctx, without=reference_only.SPELLINGS) for param in params if not param.hidden]
     if rows:
         with formatter.section(title):
             formatter.write_dl(rows, col_max=26)
@@ -353,19 +401,20 @@ def _write_names(groups: Groups, formatter: Any) -> None:
     """Write the names of options, a paragraph for each group."""
     formatter.write_paragraph()
     for title, options in groups.items():
-        names = " ".join([f"{title}:", *(option.opts[0] for option in options)])
+        names = " ".join([f"{title}:", *(option.opts[0] for option in options if not option.hidden)])
         formatter.write(textwrap.fill(names, formatter.width, subsequent_indent="  ", break_on_hyphens=False) + "\n")
 
 
-def entry(param: Any, ctx: Any) -> tuple[str, str]:
-    """Return a parameter's syntax and its help text."""
+def entry(param: Any, ctx: Any, *, without: Collection[str] = ()) -> tuple[str, str]:
+    """Return a parameter's syntax, ``without`` some of its names, and its help text."""
     _, text = param.get_help_record(ctx)
     text = re.sub(r"; x>=\d+| *\[x>=\d+\]", "", re.sub(r"([\d.]+)<=x<=([\d.]+)", r"\1 to \2", text))
     if isinstance(parser := param.type_descriptor.parameter_info.parser, Duration):
         text = re.sub(r"(?<=\[default: )[\d.]+", lambda number: parser.write(float(number[0])), text)
     if param.param_type_name == "argument":
         return param.display_name_raw.strip("[]").upper(), text
-    names = " / ".join(filter(None, (", ".join(param.opts), ", ".join(param.secondary_opts))))
+    spellings = [name for name in param.opts if name not in without]
+    names = " / ".join(filter(None, (", ".join(spellings), ", ".join(param.secondary_opts))))
     if HELP_ALL in param.opts:
         return f"--help, {HELP_ALL}", "Show this message, or the options of all groups."
     return names if param.is_flag else f"{names} {param.metavar or _value(param)}", text

@@ -51,7 +51,7 @@ USER = Source("/api/users", ("email",), ("name",))
 #: What an option takes, whatever command it belongs to.
 OPTIONS: Mapping[str, Source] = {
     "--agent": AGENT,
-    "--guest": GUEST,
+    **dict.fromkeys(("--guest", "--exclude-guest"), GUEST),
     **dict.fromkeys(("--vmid", "--exclude-vmid"), VMID),
     "--exclude-name": GUEST_NAME,
     **dict.fromkeys(("--node", "--exclude-node"), NODE),

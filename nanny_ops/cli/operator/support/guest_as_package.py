@@ -28,7 +28,7 @@ def check(
 
     At a terminal a name that no known package has is refused too, before the guest is patched. A script goes on, since
     the package may just not be listed yet, and so does a hold, which patches nothing.
-    ``is_selection`` says that the command has ``--exclude-name``; ``is_quiet`` leaves out the warning.
+    ``is_selection`` says that the command has ``--exclude-guest``; ``is_quiet`` leaves out the warning.
     """
     if not packages:
         return
@@ -43,7 +43,7 @@ def check(
             continue
         advice = f"To leave the guest alone, run 'nanny-ops guest exclude {names[word.lower()] or word}'"
         if is_selection:
-            advice += f"; to leave it out only here, give --exclude-{'vmid' if word.isdecimal() else 'name'} {word}"
+            advice += f"; to leave it out only here, give --exclude-guest {word}"
         if word.isdecimal() or (refuses_unknown and not _may_be_package(client, word)):
             pattern = "" if word.isdecimal() else f" If you mean a package, write '{word}*'."
             raise SettingsError(f"'{word}' is a guest, not a package; nothing was changed. {advice}.{pattern}")

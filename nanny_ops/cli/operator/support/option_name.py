@@ -8,6 +8,8 @@ from typing import Any
 OPTION_ALIASES: Mapping[str, tuple[str, ...]] = {
     "agent_id": ("--agent", "AGENT", "HOST"),
     "expires_in": ("--expires-in", "--minutes", "--days", "--hours"),
+    **dict.fromkeys(("exclude_names", "exclude_vmids", "exclude_ranges"), ("--exclude-guest",)),
+    **dict.fromkeys(("select_names", "select_vmids", "select_ranges"), ("--guest",)),
     "hooks": ("--pre-hook", "--post-hook"),
     "max_uses": ("--uses",),
     "ranges": ("--from", "--vmid"),

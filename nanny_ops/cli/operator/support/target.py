@@ -13,10 +13,12 @@ from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound, SettingsError
 
+HOST_HELP = "TARGET is a host, even if a guest has that name."
+NO_WAIT_HELP = "Print its id, and do not wait for the end."
 TargetName = Annotated[str, typer.Argument(metavar="TARGET", help="A guest's name or number, or a host.")]
-AsHost = Annotated[bool, typer.Option("--host", help="TARGET is a host, even if a guest has that name.")]
+AsHost = Annotated[bool, typer.Option("--host", help=HOST_HELP)]
 Yes = Annotated[bool, typer.Option("--yes", help="Do not ask for confirmation.")]
-NoWait = Annotated[bool, typer.Option("--no-wait", help="Print its id, and do not wait for the end.")]
+NoWait = Annotated[bool, typer.Option("--no-wait", help=NO_WAIT_HELP)]
 #: What people type for all guests.
 EVERYTHING = frozenset({"all", "everything", "*"})
 LISTS = "see 'nanny-ops guest list' and 'nanny-ops agent list'"
@@ -70,5 +72,5 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
     if name in EVERYTHING and ctx is not None and ctx.command_path.split()[-2] == "patch":
         if ctx.params.get("dry_run"):
             raise NotFound(f"{missing}. 'nanny-ops updates' shows what is pending on all guests.")
-        raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops rollout start --all --careful --watch'.")
+        raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops patch --all'.")
     raise NotFound(missing + (f".{near}" if (near := suggestion(name, names)) else f"; {LISTS}."))

@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice
-from nanny_ops.cli.operator.support.command_group import Noun
+from nanny_ops.cli.operator.support.command_group import Noun, WithDryRun
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import parse_duration
 from nanny_ops.cli.operator.support.list_follower import Every, Watched
@@ -134,7 +134,7 @@ def change(
         window_view.show_window(client.replace_window(old.id, request), as_json=as_json)
 
 
-@app.command("remove")
+@app.command("remove", cls=WithDryRun)
 def remove(window: Name) -> None:
     """Delete a window that no schedule uses."""
     with connect() as client:

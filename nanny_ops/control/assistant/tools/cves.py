@@ -61,7 +61,7 @@ def _named(view: FleetView, args: CveCheck, targets: Sequence[Target], names: Se
         rating = f"{cve.severity} and exploited" if cve.exploited else cve.severity
         about = f"{cve.cve} is {rating}."
         if cve.targets.keys() & {"fix_available", "not_running"}:
-            about += f" 'nanny-ops rollout start --cve {cve.cve} --careful' closes it."
+            about += f" 'nanny-ops patch --all --cve {cve.cve}' closes it on guests."
         if fixed := [
             f"{one.name} (until {one.fixed_at[:10]})" for one in findings if one.fixed_at and one.target_id in keys
         ]:

@@ -291,9 +291,8 @@ def test_a_template_is_listed_as_a_template(run: Run) -> None:
     ("line", "advice"),
     [
         ("patch --guest 100", "'nanny-ops patch 101 102'"),
-        ("patch 100 --careful", "leave the option out"),
+        ("patch 100 --apply", "leave the option out"),
         ("patch run 100 --careful", "with --guest"),
-        ("rollout start --guest=100", "with --vmid"),
     ],
 )
 def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, advice: str) -> None:
@@ -305,7 +304,7 @@ def test_an_option_of_a_neighbouring_command_gets_advice(run: Run, line: str, ad
 @pytest.mark.parametrize(
     ("line", "hint"),
     [
-        ("patch all", "'nanny-ops rollout start --all --careful --watch'"),
+        ("patch all", "'nanny-ops patch --all'"),
         ("patch wbe1", "Did you mean 'web1'?"),
         ("investigate wbe1", "Did you mean 'web1'?"),
         ("guest show wbe1", "Did you mean 'web1'?"),

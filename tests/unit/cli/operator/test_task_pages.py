@@ -15,7 +15,7 @@ from nanny_ops.cli.operator.support import credential
 from nanny_ops.control.db.tables.proxmox import guests
 from tests.support.tree import ROOT
 
-Type = Callable[[str, str], list[str]]
+Type = Callable[..., list[str]]
 
 
 @pytest.fixture
@@ -28,11 +28,13 @@ def typed(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPa
     tag = update(guests).where(guests.c.vmid == 100).values(tags="db;test;web")
     fleet.app.state.control.database.write_now(lambda tx: tx.connection.execute(tag))
 
-    def run(page: str, heading: str) -> list[str]:
+    def run(page: str, heading: str, *more: str) -> list[str]:
         section = (ROOT / "docs" / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
         printed = []
         for line in re.findall(r"(?m)^nanny-ops (.*)", "".join(re.findall(r"(?s)```sh\n(.*?)```", section))):
-            done = CliRunner().invoke(app, shlex.split(line, comments=True), input="y\n", prog_name="nanny-ops")
+            done = CliRunner().invoke(
+                app, [*shlex.split(line, comments=True), *more], input="y\n", prog_name="nanny-ops"
+            )
             assert done.exit_code == 0, (line, done.output, done.exception)
             printed.append(" ".join(done.output.split()))
         return printed
@@ -47,7 +49,7 @@ def test_a_hold_is_added_listed_and_removed(typed: Type) -> None:
 
 
 def test_the_preview_of_many_guests_places_no_order(typed: Type, fleet: TestClient) -> None:
-    (preview,) = typed("patching.md", "Patch many guests")
+    (preview,) = typed("reference/patches.md", "Selection")
     assert "web1" in preview
     assert fleet.get("/api/orders").json()["items"] == []
 
@@ -67,7 +69,18 @@ def test_a_shared_window_gets_a_blackout_and_a_careful_schedule(typed: Type, fle
     assert (policy["mode"], policy["protect"]) == ("apply", "prefer-snapshot")
 
 
+def test_the_dry_run_of_many_guests_installs_nothing(typed: Type, fleet: TestClient) -> None:
+    typed("patching.md", "Patch many guests", "--no-wait")  # no agent works here
+    (rollout,) = fleet.get("/api/rollouts").json()["items"]
+    assert rollout["request"]["policy"]["mode"] == "dry-run"
+
+
+def test_a_schedule_gets_rings(typed: Type, fleet: TestClient) -> None:
+    typed("schedules.md", "Rings and approval")
+    assert len(fleet.get("/api/schedules/rings").json()["rings"]) == 3
+
+
 def test_a_rollout_in_rings_is_planned_started_and_approved(typed: Type, fleet: TestClient) -> None:
-    assert len(typed("schedules.md", "Rings and approval")) == 3
+    assert len(typed("reference/rollouts.md", "Rollouts: rings, versions and approvals")) == 3
     (rollout,) = fleet.get("/api/rollouts").json()["items"]
     assert (rollout["name"], len(rollout["approvals"])) == ("december", 1)

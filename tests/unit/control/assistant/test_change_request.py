@@ -169,7 +169,7 @@ def test_each_nearest_command_exists_with_its_options() -> None:
     assert named
     for text in named:
         command: Any = get_command(app)
-        words = shlex.split(text.replace("node patch", "node patch run").replace("patch GUEST", "patch now"))
+        words = shlex.split(re.sub(r"^(patch|reboot) GUEST", r"\1 now", text.replace("node patch", "node patch run")))
         while hasattr(command, "get_command"):
             command = command.get_command(None, words.pop(0))
         assert {word for word in words if word.startswith("--")} <= {

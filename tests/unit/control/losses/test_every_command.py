@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from nanny_ops.cli.node import main as node_main
+from nanny_ops.cli.operator.support.command_group import WithDryRun
 from nanny_ops.control.http import caller as http_caller
 from nanny_ops.control.losses import forecast
 from nanny_ops.control.losses import forms as losing_forms
@@ -135,12 +136,23 @@ def destroyed(before: Rows, after: Rows) -> Iterator[str]:
             yield order["kind"]
 
 
+def _check_dry_run(site: Site, line: str, before: Rows) -> None:
+    copies = site.copies()
+    site.must(f"{line} --dry-run")
+    assert site.named, line
+    assert site.rows() == before, line
+    assert site.copies() == copies, line
+
+
 def silent_losses(site: Site, story: str) -> dict[str, list[str]]:
     """Run lines; return what each has destroyed without a word."""
     found, before = {}, site.rows()
     latest = {"soon": f"{site.control.clock().year + 1}-01-01", "key": "A" * 43 + "="}
+    with_dry_run = [path for path, command in cli_commands.every().items() if isinstance(command, WithDryRun)]
     for pattern in lines_of(story):
         line = pattern.replace("<", "{").replace(">", "}").format_map(latest)
+        if any(line.startswith(f"{path} ") for path in with_dry_run):
+            _check_dry_run(site, line, before)
         done = site.run(line, f"{PASSWORD}\n")
         assert "[y/N]" not in done.output, line
         assert done.exit_code == 0, (line, done.output, done.exception)

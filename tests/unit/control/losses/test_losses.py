@@ -206,6 +206,19 @@ def test_the_reboot_that_asks_can_be_forced(site: Site) -> None:
     assert site.rows()["operations", order]["request"]["force"] is True
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("line", "is_old", "code"),
+    [("reboot pve1", False, 0), ("agent revoke pve1", True, 1), ("schedule remove none", False, 1)],
+)
+def test_a_dry_run_changes_nothing_and_fails_if_the_loss_is_unknown(
+    site: Site, line: str, is_old: bool, code: int
+) -> None:
+    site.is_old, before = is_old, site.rows()
+    assert site.run(f"{line} --dry-run").exit_code == code
+    assert site.rows() == before
+
+
 def test_an_older_control_plane_gets_the_request_with_an_unknown_loss(site: Site) -> None:
     site.is_old = True
     site.must("agent revoke pve1")

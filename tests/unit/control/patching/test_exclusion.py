@@ -171,7 +171,7 @@ def test_a_change_says_who_is_patched_now_and_how_to_keep_both(sim: SimulatedFle
     assert "No longer patched: shop." in said("schedule change week --exclude-vmid 110")
     second = said("schedule change week --exclude-vmid 111")
     assert "Now also patched: shop." in second
-    assert "nanny-ops schedule change week --exclude-vmid 110,111" in second
+    assert "nanny-ops schedule change week --exclude-guest 110,111" in second
     assert "except mail (111)" in said("schedule list")
 
 
@@ -180,7 +180,7 @@ def test_a_preview_does_not_say_that_an_exclusion_has_ended(sim: SimulatedFleet)
     preview = said("schedule change week --rename other --exclude-vmid 111 --exclude curl --preview")
     assert "would no longer leave out shop" in preview
     assert "would no longer leave out vim" in preview
-    assert "schedule change week --exclude-vmid 110,111" in preview
+    assert "schedule change week --exclude-guest 110,111" in preview
 
 
 def test_a_terminal_is_asked_before_a_guest_loses_its_exclusion(

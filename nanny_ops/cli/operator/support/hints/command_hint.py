@@ -5,6 +5,7 @@ from typing import Any
 
 from nanny_ops.cli.operator.support.hints import everyday_task, suggestion, vocabulary
 from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted, shown
+from nanny_ops.cli.operator.support.reference_only import taught_verbs
 
 #: The nouns whose verbs may be commands of their own, as in ``guest reboot web1``.
 MACHINES = frozenset({"guest", "node", "updates", "package", "cve"})
@@ -38,7 +39,7 @@ def _elsewhere(root: Any, words: Sequence[str]) -> str:
 def _hint(root: Any, meant: Sequence[str], task: everyday_task.Task | None) -> str:
     """Return the corrected line if it is sure; else the examples of the task, or the usage of the meant command."""
     if list(meant) == ["patch", "all"]:
-        meant = ["rollout", "start", "--all", "--careful", "--watch"]
+        meant = ["patch", "--all"]
     line = suggestion.checked(root, meant)
     if line and (task is None or task.is_done_by(line)):
         return f"Did you mean {quoted(*line)}?"
@@ -164,13 +165,13 @@ def for_options(ctx: Any, words: Sequence[str]) -> str:
     if line := suggestion.checked(ctx.find_root(), [*path_of(ctx), *meant]):
         return f"Did you mean {quoted(*line)}?"
     task = everyday_task.find([*path_of(ctx), *words])
-    return f"The commands are: {', '.join(verbs)}.{task.advice() if task else ''}"
+    return f"The commands are: {', '.join(taught_verbs(ctx))}.{task.advice() if task else ''}"
 
 
 def other_verbs(ctx: Any, words: Sequence[str]) -> str:
     """Return the verbs of the noun of a context, for words that resemble none; the first may be a name."""
     verbs = ctx.command.list_commands(ctx)
-    listed = f"The commands are: {', '.join(verbs)}."
+    listed = f"The commands are: {', '.join(taught_verbs(ctx))}."
     verb = next((verb for verb in ("show", "find") if verb in verbs), "")
     if not verb or words[1:] or words[0].lower() in vocabulary.VERBS:
         task = everyday_task.find([*path_of(ctx), *words])

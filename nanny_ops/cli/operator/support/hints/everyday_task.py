@@ -201,17 +201,17 @@ TASKS = (
     ),
     Task("upgradable upgradeable outdated pending available check refresh", _PENDING, marks="updates --dry-run check"),
     Task("package dpkg policy installed version", {"see where a package is installed": "package find PACKAGE"}),
-    Task(f"node host + {_PATCH}", {"see how a node would be patched": "node patch plan NODE"}),
+    Task(f"node host + {_PATCH}", {"see how a node would be patched": "node patch NODE --dry-run"}),
     Task(
         "install only",
         {
-            "update only one package of a guest": "patch run --guest GUEST --only PACKAGE --careful",
+            "update only one package of a guest": "patch GUEST --only PACKAGE",
             "install all its updates": "patch GUEST",
         },
         marks="--only",
     ),
     Task(
-        f"{_PATCH} + at time later tomorrow", {"patch one guest each week": "schedule add NAME sat 02:00 --name GUEST"}
+        f"{_PATCH} + at time later tomorrow", {"patch one guest each week": "schedule add NAME sat 02:00 --guest GUEST"}
     ),
     Task(_PATCH, _PENDING | {"patch one guest now": "patch GUEST"}),
     Task(f"{_GUEST} + {_END}", _EXCLUDE),

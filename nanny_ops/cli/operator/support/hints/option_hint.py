@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.support.hints.typed_line import (
     quoted,
     shown,
 )
+from nanny_ops.cli.operator.support.reference_only import SPELLINGS
 
 #: The options that take a date.
 DATES = frozenset({"--until", "--since", "--expires-at"})
@@ -23,19 +24,14 @@ PROSE = frozenset({"it", "is", "the", "a", "because", "breaks", "broke", "broken
 NAMING = frozenset({"--guest", "--vmid", "--vm", "--ct", "--id", "--name", "--node", "--package", "--target"})
 #: The options that a word too many may be the value of, the most likely first.
 FILTERS = ("--guest", "--about", "--name", "--agent")
-_BY_NUMBER = {"--guest": "A rollout selects guests with --vmid or --name."}
 _BY_URL = (
     "For ntfy, a chat or a webhook, give only a name: the URL is a secret, so it is asked for, or read from "
     "--url-file FILE. For mail, give --mail ADDRESS."
 )
 _TO_PATCH = "'nanny-ops patch GUEST' installs updates."
-_FOR_A_SELECTION = (
-    "'nanny-ops rollout plan --careful --all' shows the patch of all guests, and 'rollout start' with the same options "
-    "runs it. --tag TAG selects some, and --exclude-name GUEST leaves one out."
-)
 _FOR_LATER = (
     "To patch it once at a later time: 'nanny-ops window add once --at 2027-01-31T02:00 --duration 4h', and then "
-    "'nanny-ops rollout start --careful --name GUEST --window once'."
+    "'nanny-ops schedule add once --window once --careful --guest GUEST'."
 )
 _DAY = r"\d{4}-\d\d-\d\d"
 #: An argument too many, and any unknown option that resembles none.
@@ -44,8 +40,7 @@ ARGUMENT, ANY_OPTION = "ARGUMENT", "--*"
 MISPLACED = {
     "patch now": {
         **dict.fromkeys(("--guest", "--vmid"), "Name guests without an option, as in 'nanny-ops patch 101 102'."),
-        **dict.fromkeys(("--careful", "--apply", "--watch"), "It installs carefully and waits; leave the option out."),
-        **dict.fromkeys(("--all", "--tag"), _FOR_A_SELECTION),
+        **dict.fromkeys(("--apply", "--watch"), "It installs and waits; leave the option out."),
         **dict.fromkeys(("--at", "--when", "--later", "--time"), _FOR_LATER),
     },
     "patch run": {ARGUMENT: "Name a guest with --guest, or leave out 'run', as in 'nanny-ops patch 101'."},
@@ -54,8 +49,7 @@ MISPLACED = {
         "'nanny-ops report --list' lists the reports, and 'nanny-ops report ID' shows one; --last-run is the last run.",
     ),
     "schedule add": {"--cron": "Give the time after the name, as in 'nanny-ops schedule add nightly \"0 2 * * *\"'."},
-    "rollout start": _BY_NUMBER,
-    "rollout plan": _BY_NUMBER,
+    "release-upgrade run": {"--dry-run": "'nanny-ops release-upgrade check GUEST' looks first."},
     "notification add": {ANY_OPTION: _BY_URL, "--url": _BY_URL},
     "updates list": {
         **dict.fromkeys(
@@ -133,7 +127,7 @@ def _for_option(ctx: Any, name: str, options: dict[str, Any], words: Sequence[st
         return "Without --apply this command changes nothing, and with it, it asks nothing."
     if (opposite := f"--no-{name.lstrip('-')}") in options:
         return f"{name} is the default and takes no value; {opposite} switches it off."
-    visible = [known for known, option in options.items() if not option.hidden]
+    visible = [known for known, option in options.items() if not option.hidden and known not in SPELLINGS]
     if meant := vocabulary.option_for(name, visible):
         said = f"Did you mean {meant}? {_about(meant, options[meant])}".rstrip()
         return said + _examples(ctx, [meant]) if meant == "--exclude" else said  # it is for packages, not guests

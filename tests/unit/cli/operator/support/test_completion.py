@@ -104,6 +104,23 @@ def test_bash_completes_commands_and_options(line: str, found: list[str], comple
     assert complete(line, "bash") == found
 
 
+@pytest.mark.parametrize(
+    ("line", "taught", "other"),
+    [
+        ("patch ", "web1", "run"),
+        ("patch --", "--dry-run", "--preview"),
+        ("reboot ", "web1", "run"),
+        ("rollout ", "show", "start"),
+        ("schedule add week --", "--guest", "--name"),
+        ("snapshot list --", "--guest", "--vmid"),
+    ],
+)
+def test_completion_offers_one_way(complete: Complete, line: str, taught: str, other: str) -> None:
+    offered = [item.partition(":")[0] for item in complete(f"nanny-ops {line}", "zsh")]
+    assert taught in offered
+    assert other not in offered
+
+
 def test_zsh_and_fish_completions_include_descriptions(complete: Complete) -> None:
     assert complete("nanny-ops guest show w", "zsh") == ["web1:101 lxc pve1 running"]
     assert complete("nanny-ops guest show w", "fish") == ["web1\t101 lxc pve1 running"]

@@ -55,7 +55,7 @@ def test_a_line_that_would_be_refused_is_not_suggested(root: Any, line: str) -> 
         ("history --since yesterday", "report --list"),
         ("report --last 2", "report --list"),
         ("schedule postpone demo 1d", "schedule skip SCHEDULE"),
-        ("schedule run demo --dry-run", "schedule preview SCHEDULE"),
+        ("schedule dry-run demo", "schedule preview SCHEDULE"),
         ("node upgrade pve1", "node patch pve1"),
         ("cve ignore CVE-2024-1234", "cve accept CVE-2024-1234 --reason REASON"),
         ("pin nginx", "hold add nginx --reason REASON"),

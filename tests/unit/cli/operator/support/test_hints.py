@@ -19,7 +19,7 @@ __all__ = ["run"]
         ("vms", "'nanny-ops guest list'"),
         ("web1 patch", "'nanny-ops patch web1'"),
         ("update web1", "'nanny-ops patch web1'"),
-        ("upgrade all", "'nanny-ops rollout start --all --careful --watch'"),
+        ("upgrade all", "'nanny-ops patch --all'"),
         ("schedule rm demo", "'nanny-ops schedule remove demo'"),
         ("schedule demo pause", "'nanny-ops schedule pause demo'"),
         ("schedule skip demo 2027-01-11", "'nanny-ops window change WINDOW --blackout 2027-01-11'"),

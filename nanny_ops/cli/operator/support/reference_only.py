@@ -1,0 +1,22 @@
+"""Second ways to do a job. They work, and the reference has them; help, completion and hints leave them out."""
+
+from typing import Any
+
+from nanny_ops.cli.operator.support.hints.typed_line import path_of
+
+#: Each with the way that is taught.
+COMMANDS = {
+    "patch run": "patch GUEST",
+    "rollout start": "patch --all",
+    "rollout plan": "patch --all --dry-run",
+    "order run": "patch GUEST",
+    "reboot run": "reboot GUEST",
+    "node patch plan": "node patch NODE --dry-run",
+}
+#: Further names of options. A whole option is left out by its ``hidden``.
+SPELLINGS = frozenset({"--lxc", "--vmid", "--check"})
+
+
+def taught_verbs(ctx: Any) -> list[str]:
+    """Return the commands of a group without the second ways."""
+    return [verb for verb in ctx.command.list_commands(ctx) if " ".join([*path_of(ctx), verb]) not in COMMANDS]

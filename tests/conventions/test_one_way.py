@@ -1,0 +1,77 @@
+"""Help, advice and the task pages teach one way to patch, to look first, and to name a guest and the control plane."""
+
+import re
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from nanny_ops.cli.operator.support import reference_only
+from tests.conventions.test_one_word import COLLECTION, messages, pages
+from tests.support import cli_commands
+from tests.support.tree import PACKAGE, ROOT
+from tests.support.typed_command import typed
+
+COMMANDS = "|".join(reference_only.COMMANDS)
+SECOND_WAYS = re.compile(
+    rf"(?:nanny-ops |['`])(?:{COMMANDS})\b|^(?:{COMMANDS}) --"
+    r"|--(?:vmid|lxc|exclude-vmid|exclude-name)\b|schedule (?:add|change) [^'`\n]*--name\b"
+    r"|patch [^'`\n]*--preview|playbook run [^'`\n]*--check"
+    r"|NANNY_OPS_(?:URL|TOKEN|CA_FILE)|NANNYAPI_URL"
+)
+#: Sources that answer somebody who has typed a second way, or whose options belong to other programs.
+EXEMPT = (
+    "cli/operator/patching/patch_run.py",
+    "cli/operator/support/hints/vocabulary.py",
+    "diagnosis/",
+    "installer/",
+)
+
+
+def _help() -> Iterator[tuple[str, str]]:
+    for path, command in cli_commands.every().items():
+        if path not in reference_only.COMMANDS:
+            yield path, typed(f"{path} --help").stdout
+            if any(getattr(param, "rich_help_panel", None) for param in command.params):
+                yield path, typed(f"{path} --help-all").stdout
+
+
+def _advice() -> Iterator[tuple[str, str]]:
+    yield from messages()
+    yield from pages()
+    for path in sorted(PACKAGE.glob("control/**/*.toml")):
+        yield path.name, path.read_text()
+
+
+def _task_pages() -> Iterator[tuple[str, str]]:
+    for path in (ROOT / "README.md", COLLECTION / "README.md", *sorted(ROOT.glob("docs/*.md"))):
+        if path.name != "settings.md":  # a generated reference
+            yield path.name, path.read_text()
+
+
+@pytest.mark.parametrize("texts", [_help, _advice, _task_pages])
+def test_no_second_way_is_taught(texts: Callable[[], Iterator[tuple[str, str]]]) -> None:
+    checked = [(where, text) for where, text in texts() if not where.startswith(EXEMPT)]
+    found = [f"{where}: {way}" for where, text in checked for way in SECOND_WAYS.findall(text)]
+    assert not found, "\n".join(["see 'One way for each job' in docs/reference/cli.md:", *found])
+
+
+@pytest.mark.parametrize("path", reference_only.COMMANDS)
+def test_a_second_way_exists_but_its_group_does_not_list_it(path: str) -> None:
+    noun, _, verb = path.rpartition(" ")
+    listed = typed(f"{noun} --help").stdout.partition("Commands:")[2]
+    verbs = listed.partition("\n")[0].split() or re.findall(r"(?m)^  (\S+)", listed)
+    assert "list" in verbs
+    assert verb not in verbs
+    assert path in cli_commands.every()
+
+
+@pytest.mark.parametrize(
+    ("text", "count"),
+    [
+        ("Type 'nanny-ops reboot run --vmid 101'.", 2),
+        ("`schedule add web sat 02:00 --name web1`, with NANNY_OPS_URL", 2),
+        ("The last patch run; `nanny-ops token add --name ci`; `nanny-ops patch 101 --dry-run`.", 0),
+    ],
+)
+def test_second_ways_are_recognized(text: str, count: int) -> None:
+    assert len(SECOND_WAYS.findall(text)) == count
