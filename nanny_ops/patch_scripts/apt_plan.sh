@@ -131,11 +131,15 @@ add_further_steps() {
         simulate_words
     done
 }
-missing_steps() { # as arguments for apt-get, without those that are named already
-    simulated "$work/simulation" | awk -F '\t' 'FILENAME == ARGV[1] { named[$0] = 1; next }
+# Print these steps as arguments for apt-get, each in one round only. "NAME-" also keeps out a package that apt would not add.
+missing_steps() {
+    simulated "$work/simulation" | awk -F '\t' 'function name(word) { if (!(word in named)) print word }
+        FILENAME == ARGV[1] { named[$0] = 1; next }
         { step = $3 == "" ? $1 "-" : $1 "=" $3 }
-        FILENAME != ARGV[3] { planned[step] = 1; next }
-        ($2 == "" || $3 == "") && !(step in planned) && !(step in named) { print step }' "$work/further" - "$work/possible"
+        FILENAME != ARGV[3] { planned[step] = 1; if ($2 == "") surplus[$1] = 1; next }
+        { delete surplus[$1] }
+        ($2 == "" || $3 == "") && !(step in planned) { name(step) }
+        END { for (package in surplus) name(package "-") }' "$work/further" - "$work/possible"
 }
 replan() {
     plan

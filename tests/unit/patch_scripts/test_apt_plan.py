@@ -150,3 +150,9 @@ def test_a_removal_for_a_new_essential_package_is_guarded(tmp_path: Path, old: s
 def test_a_new_package_stays_in_the_plan_though_a_further_one_provides_its_name(tmp_path: Path) -> None:
     offered = {"app": "Recommends: base", "base": "Essential: yes", "tools": "Essential: yes\nProvides: base"}
     assert on_system(tmp_path, {"app": ""}, offered, FULL + PLAN) == ["install base", "install tools", "upgrade app"]
+
+
+def test_no_package_is_added_that_apts_own_upgrade_leaves_out(tmp_path: Path) -> None:
+    installed = {"app": "Essential: yes", "old": ""}
+    offered = {"app": "Essential: yes\nRecommends: old (>= 2) | extra\nConflicts: old", "old": "", "extra": ""}
+    assert on_system(tmp_path, installed, offered, FULL + PLAN) == ["remove old", "upgrade app"]
