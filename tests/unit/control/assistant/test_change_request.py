@@ -107,7 +107,11 @@ def test_no_word_added_to_an_accepted_request_is_ignored(
 @pytest.mark.parametrize(
     ("message", "words", "command"),
     [
-        ("patch web1 tonight, then reboot web1", "'web1' after 'patch web1 tonight, then reboot'", "rollout plan"),
+        (
+            "patch web1 tonight, then reboot web1",
+            "'web1' after 'patch web1 tonight, then reboot'",
+            "patch 101",
+        ),
         ("patch web1 without openssl", "'openssl' after", "patch 101 --exclude openssl"),
         ("upgrade web1 but hold back openssl", "'hold back openssl'", "patch 101 --exclude openssl"),
         ("restart mail on web1", "'mail on web1'", "investigate 101"),
