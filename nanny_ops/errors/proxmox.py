@@ -88,7 +88,7 @@ class SnapshotInTheWay(ProxmoxError):
 
 
 class SnapshotHeld(ProxmoxError):
-    """The snapshot is not removed for now, because another tool holds it on ZFS."""
+    """The snapshot is not removed for now, because another tool holds it on ZFS or a replication needs it."""
 
     code = "snapshot_held"
 

@@ -162,6 +162,8 @@ class DrainGuest:
     #: The machine type that a VM runs with, such as ``pc-q35-9.2+pve1``.
     machine: Name = ""
     ha_rules: HaRules | None = None
+    #: The nodes to which Proxmox VE would not migrate it, each with the reason as a clause.
+    refused_targets: Annotated[dict[Name, Name], MaxLen(256)] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)

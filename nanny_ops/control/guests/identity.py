@@ -1,8 +1,10 @@
 """Decide whether a reported guest is a known one, that one set back, a copy of it, or new. Only this module does.
 
-Proxmox VE gives a guest no lasting identity: VMIDs are used again, and a restore may choose any. Each sign can also
-mislead, since names repeat and admins reuse MAC addresses. So it takes two signs to join a guest to a known record,
-and one alone leaves the case unclear.
+An equal ``uid`` is the same guest, unless two guests have it at once. Another ``uid`` proves nothing, since a restore
+gets a new one if it is "unique" or its original still exists. Before Proxmox VE 9.3 there is none.
+
+Each other sign can mislead: VMIDs are used again, names repeat and admins reuse MAC addresses. So it takes two of those
+to join a guest to a known record, and one alone leaves the case unclear.
 """
 
 from collections.abc import Sequence
@@ -84,6 +86,8 @@ class _Evidence:
 def decide(signs: Signs, tasks: GuestTasks, known: Sequence[Known]) -> Decision:
     """Return what a reported guest is; ``tasks`` are the last ones under its VMID."""
     compared = [_compare(signs, tasks, guest) for guest in known]
+    if holders := [evidence for evidence in compared if signs.uid and evidence.known.signs.uid == signs.uid]:
+        return _of_equal_uid(holders, tasks)
     for evidence in compared:
         if _has_stayed(evidence):
             went_back = evidence.origin == "restored" or tasks.rolled_back_at > evidence.known.signs.since
@@ -113,6 +117,16 @@ def _compare(signs: Signs, tasks: GuestTasks, known: Known) -> _Evidence:
     if signs.ctime and known.signs.ctime and signs.ctime != known.signs.ctime:
         origin = "created"
     return _Evidence(known, agreeing, differing, origin)
+
+
+def _of_equal_uid(holders: Sequence[_Evidence], tasks: GuestTasks) -> Decision:
+    """Decide among the known guests with the reported ``uid``; Proxmox VE keeps it unique only within a cluster."""
+    for evidence in holders:
+        if evidence.known.has_vmid and not evidence.known.has_left:
+            went_back = bool(evidence.origin) or tasks.rolled_back_at > evidence.known.signs.since
+            return Decision(Identity.SET_BACK if went_back else Identity.SAME, (evidence.known.id,))
+    current = [evidence for evidence in holders if not _is_superseded(evidence, holders)]
+    return _of_matches([evidence for evidence in current if evidence.known.is_near] or current)
 
 
 def _has_stayed(evidence: _Evidence) -> bool:

@@ -93,6 +93,8 @@ def _as_before(sighting: Sighting, holder: Record | None) -> Recognised | None:
         return Recognised(Decision(Identity.SAME, (holder.id,)), holder.signs, holder)
     if holder.signs.is_blank or _is_gone(holder):
         return None
+    if holder.signs.uid and sighting.signs.uid not in ("", holder.signs.uid):  # another record may have that one
+        return None
     known = Known(id=holder.id, signs=holder.signs, has_vmid=True)
     decision = identity.decide(sighting.signs, sighting.tasks, [known])
     if not decision.continued:
@@ -125,8 +127,10 @@ class _Arrivals:
 
     def place(self, found: Recognition, now: datetime) -> None:
         """Decide on all, and only then move records: guests may have exchanged their VMIDs."""
-        # A guest that is back under its own VMID has the first claim to its record.
-        in_order = sorted(self._sightings, key=lambda sighting: sighting.vmid not in self._holders)
+        # The guest with its uid has the first claim to a record, and then one that is back under its own VMID.
+        in_order = sorted(
+            self._sightings, key=lambda one: (one.signs.uid not in self._by_sign, one.vmid not in self._holders)
+        )
         decisions = {sighting.vmid: self._decide(sighting) for sighting in in_order}
         moving = {}
         for sighting in in_order:

@@ -17,6 +17,8 @@ _UNFINISHED = frozenset({"create", "clone"})
 class Signs:
     """The column ``signs`` of a guest. An empty sign is unknown, and neither agrees nor differs."""
 
+    #: Since Proxmox VE 9.3. It outlasts moves, rollbacks and most restores; a clone gets its own.
+    uid: str = ""
     name: str = ""
     #: That of the first network device.
     mac_address: str = ""
@@ -35,7 +37,7 @@ class Signs:
     @property
     def known(self) -> list[str]:
         """Return the values by which the guest can be looked up."""
-        return [sign for sign in (self.name, self.mac_address, self.uuid) if sign]
+        return [sign for sign in (self.uid, self.name, self.mac_address, self.uuid) if sign]
 
     @property
     def is_blank(self) -> bool:
@@ -46,6 +48,7 @@ class Signs:
         """Return these signs, with the old ones in place of those that are unknown now."""
         return replace(
             self,
+            uid=self.uid or old.uid,
             name=self.name or old.name,
             mac_address=self.mac_address or old.mac_address,
             uuid=self.uuid or old.uuid,
@@ -60,10 +63,11 @@ def read(vmid: int, name: str, tags: str, body: Mapping[str, Any]) -> Signs:
         return Signs()
     address = _MAC_ADDRESS.search(str(body.get("net0") or "").lower())
     is_nameless = name in {f"CT{vmid}", f"VM{vmid}", f"VM {vmid}"}
-    uuid, ctime = body.get("uuid"), body.get("ctime")
+    uid, uuid, ctime = body.get("uid"), body.get("uuid"), body.get("ctime")
     if "ostype" in body and not (address or uuid):  # its configuration was read, and has no better sign
         is_nameless = False
     return Signs(
+        uid=uid if isinstance(uid, str) and uid.isprintable() else "",
         name="" if is_nameless else name,
         mac_address=address[0] if address else "",
         uuid=uuid if isinstance(uuid, str) and uuid.isprintable() else "",

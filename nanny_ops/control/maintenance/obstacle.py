@@ -67,7 +67,11 @@ def shortfall(guest: DrainGuest, peer: DrainPeer) -> Shortfall | None:
     for job in guest.failing_replications:
         if job.target == peer.name and not may_recover(job):
             return Shortfall(f"cannot take it while {describe_failure(job)}")
-    return next(_missing(guest, peer), None)
+    if missing := next(_missing(guest, peer), None):
+        return missing
+    if refusal := guest.refused_targets.get(peer.name):
+        return Shortfall(refusal, may_pass=True)
+    return None
 
 
 def may_recover(job: FailingReplication) -> bool:

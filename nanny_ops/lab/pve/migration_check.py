@@ -1,9 +1,10 @@
-"""The migrations that Proxmox VE refuses, with its messages. Each function raises Refusal."""
+"""The migrations that Proxmox VE refuses, with its messages. Each check raises Refusal."""
 
 import re
 from collections.abc import Callable
 
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.release import VERSIONS
 from nanny_ops.lab.pve.state import software
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.guest import Guest
@@ -11,6 +12,8 @@ from nanny_ops.lab.pve.state.volume import Volume, split, volumes_of
 
 _DEVICE = re.compile(r"amd-sev|intel-tdx|ivshmem|(?:hostpci|usb|virtiofs)\d+")
 _BASE = re.compile(r"(base(?:vol)?-\d+-[^/]+)/")
+#: The first version of pve-manager that keeps a guest's ``uid``.
+KEEPS_UIDS = "9.2.33"
 
 
 def local_volumes(cluster: Cluster, guest: Guest) -> list[Volume]:
@@ -19,8 +22,25 @@ def local_volumes(cluster: Cluster, guest: Guest) -> list[Volume]:
     return [volume for volume in guest.volumes if volume.storage and volume.storage not in shared]
 
 
+def too_old(cluster: Cluster, guest: Guest) -> dict[str, str]:
+    """Return the version of each node that would drop the ``uid`` of a guest."""
+    if not guest.uid or not cluster.keeps_uids(guest.node):
+        return {}
+    return {
+        name: VERSIONS[node.former_release][0] for name, node in cluster.nodes.items() if not cluster.keeps_uids(name)
+    }
+
+
+def check_identity(cluster: Cluster, guest: Guest, target: str) -> None:
+    """Refuse a target that would drop the ``uid`` of a guest."""
+    if version := too_old(cluster, guest).get(target):
+        needed = f"keeping the guest identity requires {KEEPS_UIDS} or newer"
+        raise Refusal(500, f"node '{target}' runs Proxmox VE {version}, {needed} - upgrade the node first")
+
+
 def check_guest(cluster: Cluster, guest: Guest, target: str, *, force: bool) -> None:
     """Refuse what is checked before the guest is touched."""
+    check_identity(cluster, guest, target)
     if guest.kind == "qemu" and cluster.power.read(guest).running:
         _check_live(cluster, guest, target, force=force)
     for volume in guest.volumes:

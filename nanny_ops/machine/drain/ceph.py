@@ -6,8 +6,9 @@ from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import Row
 
-#: Warnings that say nothing about redundancy: those with which Proxmox VE starts a rolling restart, and the last one,
-#: which only the restart of the remaining nodes ends.
+#: The warning that only the restart of the remaining nodes ends.
+OLD_VERSION = "DAEMON_OLD_VERSION"
+#: The next three lists are only for a Proxmox VE without ``blocks-restart``. Warnings that leave redundancy intact:
 HARMLESS = frozenset(
     {
         "AUTH_INSECURE_GLOBAL_ID_RECLAIM",
@@ -20,10 +21,20 @@ HARMLESS = frozenset(
         "PG_NOT_SCRUBBED",
         "RECENT_CRASH",
         "TELEMETRY_CHANGED",
-        "DAEMON_OLD_VERSION",
     }
 )
 HARMLESS_FLAGS = frozenset({"noout", "noscrub", "nodeep-scrub", "notieragent"})
+#: Checks of old keys, two of them errors. The keys can be migrated only after all monitors have restarted.
+OLD_KEYS = frozenset(
+    {
+        "AUTH_INSECURE_CLIENT_KEY_TYPE",
+        "AUTH_INSECURE_KEYS_ALLOWED",
+        "AUTH_INSECURE_KEYS_CREATABLE",
+        "AUTH_INSECURE_ROTATING_SERVICE_KEY_TYPE",
+        "AUTH_INSECURE_SERVICE_KEY_TYPE",
+        "AUTH_INSECURE_SERVICE_TICKETS",
+    }
+)
 _CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
 
 
@@ -43,12 +54,25 @@ def problems(cluster: ClusterAccess, status: Row) -> Iterator[str]:
 def _health(health: Row) -> Iterator[str]:
     if health["status"] != "HEALTH_OK" and not health["checks"]:
         yield f"Ceph reports {health['status']}."
-    for name, check in health["checks"].items():
-        message = check["summary"]["message"]
-        flags = message.removesuffix(" flag(s) set").split(",")
-        harmless = HARMLESS_FLAGS.issuperset(flags) if name == "OSDMAP_FLAGS" else name in HARMLESS
-        if not check.get("muted") and (not harmless or check.get("severity") == "HEALTH_ERR"):
-            yield f"Ceph reports {name}: {message}."
+    blocking = {name: check for name, check in health["checks"].items() if _blocks_restart(name, check)}
+    for name, check in blocking.items():
+        yield f"Ceph reports {name}: {check['summary']['message']}."
+    if blocking.keys() - {"OSDMAP_FLAGS"}:  # Proxmox VE judges the flags even if they are muted
+        yield "If you know a check to be harmless, 'ceph health mute CHECK 4h' lets it pass."
+
+
+def _blocks_restart(name: str, check: Row) -> bool:
+    is_error = check.get("severity") == "HEALTH_ERR"
+    if name == OLD_VERSION and not is_error:
+        return False
+    if by_daemon := check.get("blocks-restart"):  # such as {"osd": 1, "mon": 0}; a reboot restarts all types
+        return any(by_daemon.values())
+    if check.get("muted") or name in OLD_KEYS:
+        return False
+    if name == "OSDMAP_FLAGS":
+        flags = check["summary"]["message"].removesuffix(" flag(s) set").split(",")
+        return is_error or not HARMLESS_FLAGS.issuperset(flags)
+    return is_error or name not in HARMLESS
 
 
 def _needed_daemons(cluster: ClusterAccess, status: Row) -> Iterator[str]:

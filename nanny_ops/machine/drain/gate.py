@@ -7,11 +7,12 @@ from nanny_ops.errors import MachineError, NoQuorum, ProxmoxError
 from nanny_ops.machine.drain import ceph, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row, describe_unexpected
+from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
 from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
 from nanny_ops.protocol.text.plural import counted
 
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
-#: Tasks that a migration or reboot would disturb, that change where guests run, or that stop daemons of Ceph.
+#: Tasks that matter on other nodes too: a migration would disturb them, or they move guests or stop daemons of Ceph.
 _TASKS = re.compile(
     r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume"
     r"|\w+all|bulk-\w+|srv(?:restart|stop)"
@@ -77,7 +78,8 @@ def _ceph(cluster: ClusterAccess) -> Iterator[str]:
 def _tasks(cluster: ClusterAccess) -> Iterator[str]:
     for node in cluster.online:
         for task in cluster.api.get(f"nodes/{node}/tasks", source="active", limit=1000):
-            if not task.get("endtime") and _TASKS.fullmatch(task["type"]):
+            would_be_cut_off = node == cluster.node and task["type"] not in READ_ONLY_TASKS
+            if not task.get("endtime") and (would_be_cut_off or _TASKS.fullmatch(task["type"])):
                 label = "A backup" if task["type"] == "vzdump" else f"The task {task['type']}"
                 yield f"{label} is running on {node}."
 

@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
-from nanny_ops.machine.drain import ha_config, ha_manager, ha_status
+from nanny_ops.machine.drain import ha_config, ha_manager, ha_status, precondition
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates, read_votes
 from nanny_ops.machine.drain.guest_config import with_config
@@ -97,6 +97,7 @@ def _with_details(cluster: ClusterAccess, rows: list[Row], guests: list[DrainGue
     storages = {row["storage"]: row for row in rows if row["type"] == "storage"}
     rules = ha_config.read(api) if any(guest.ha for guest in guests) else None
     states = replications(api.get(f"nodes/{cluster.node}/replication")) if jobs else {}
+    can_ask = precondition.can_ask(cluster)
     for guest in guests:
         if guest.node == cluster.node and guest.running:
             # A migration runs a disabled job, too, and is refused if the job is to be removed.
@@ -105,6 +106,8 @@ def _with_details(cluster: ClusterAccess, rows: list[Row], guests: list[DrainGue
             failing = [_failing(job) for job in states.get(guest.vmid, ()) if job["fail_count"]]
             guest = replace(guest, replicas=replicas, failing_replications=failing, ha_rules=own)
             guest = _with_storage(cluster, guest, storages)
+            if can_ask:
+                guest = precondition.with_refusals(cluster, guest)
         elif guest.node == cluster.node and not guest.ha:
             config = api.get(f"nodes/{guest.node}/{guest.kind}/{guest.vmid}/config")
             onboot = bool(config.get("onboot")) and not config.get("template")

@@ -35,7 +35,7 @@ from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.power import Guest
 from nanny_ops.machine.proxmox.root import ROOT, RootApi
 from nanny_ops.machine.proxmox.task import Upid
-from nanny_ops.protocol.pve.protection import HA_AT_REST
+from nanny_ops.protocol.pve.protection import HA_AT_REST, StorageSetup
 
 #: States in which the HA manager keeps a guest stopped.
 HA_STOPPED = ("stopped", "disabled")
@@ -62,7 +62,7 @@ _LASTING = (
 
 
 class PoolShort(RollbackUnsafe):
-    """A thin pool has too little room for a rollback; it may get more, as when a backup removes its snapshot."""
+    """A pool of LVM has too little room for a rollback; it may get more, as when a backup removes its snapshot."""
 
 
 def may_pass(error: ProxmoxError) -> bool:
@@ -201,6 +201,21 @@ class GuestRollback:
             raise RollbackUnsafe(f"A rollback needs all volumes of the {guest}. {advice}")
         if obstacle := thin_pool.rollback_obstacle(api, guest):
             raise PoolShort(obstacle)
+        if guest.kind == "qemu":
+            self._check_room_beside_wiped(guest, snapshot.disks_of(guest, conf))
+
+    def _check_room_beside_wiped(self, guest: Guest, disks: list[str]) -> None:
+        """Raise PoolShort if new volumes do not fit beside the old ones; the task would leave the VM locked."""
+        for name, row in snapshot.storage_options(self.pve.api).items():
+            if not (needed := StorageSetup.of(row).rollback_claim(disks)):
+                continue
+            free = start_check.read_storage(self.pve.api, self.root, guest, name).free
+            if free is None or free < needed:
+                left = "its free space is unknown" if free is None else f"it has {free >> 20} MiB"
+                raise PoolShort(
+                    f"Storage {name} wipes removed volumes, so a rollback of the {guest} needs {needed >> 20} MiB "
+                    f"there, but {left}. Make room, or switch off 'Wipe Removed Volumes' for the rollback."
+                )
 
     def _begin(self, guest: Guest, *, must_run: bool) -> None:
         status = power.current(self.pve.api, guest)

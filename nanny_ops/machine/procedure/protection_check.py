@@ -14,10 +14,12 @@ from nanny_ops.machine.procedure.target_query import Query, run_queries
 from nanny_ops.machine.proxmox import snapshot, thin_pool, zfs
 from nanny_ops.machine.proxmox.bind_mounts.config import mounts_of
 from nanny_ops.machine.proxmox.guest import to_int
+from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
+from nanny_ops.protocol.pve.volume import bind_keys
 from nanny_ops.protocol.text.plural import first_of
 
 #: Seconds to read mounts, on the node or in a container.
@@ -50,7 +52,7 @@ def before_backup(context: JobContext, pve: PveGuest) -> None:
     conf, options = pve.api.get(f"{guest.path}/config"), snapshot.storage_options(pve.api)
     _check_fuse(context, pve, conf)
     types = [options.get(name, {}).get("type", "") for name in snapshot.storages_of(guest, conf)]
-    copy = to_int(status.get("disk")) if protection.is_copied_first(guest.kind, status.get("status", ""), types) else 0
+    copy = to_int(status.get("disk")) if _is_copied_first(pve, guest, conf, status.get("status", ""), types) else 0
     kind = options.get(storage, {}).get("type", "")
     defaults = pve.api.get(f"nodes/{pve.node}/vzdump/defaults", storage=storage) if copy else {}
     on_storage, on_root = protection.backup_room(
@@ -65,6 +67,13 @@ def before_backup(context: JobContext, pve: PveGuest) -> None:
         left = to_int(pve.api.get(f"nodes/{pve.node}/status")["rootfs"].get("avail"))
         label = "the temporary copy of the container; set tmpdir in /etc/vzdump.conf"
         _require("The node's root file system", left, on_root, label)
+
+
+def _is_copied_first(pve: PveGuest, guest: Guest, conf: Mapping[str, Any], status: str, types: list[str]) -> bool:
+    """Ask Proxmox VE too, which knows all types of storage. With a bind mount its answer is not that of vzdump."""
+    if protection.is_copied_first(guest.kind, status, types):
+        return True
+    return guest.kind == "lxc" and status == "running" and not bind_keys(conf) and not snapshot.possible(pve.api, guest)
 
 
 def file_system_of(path: str) -> str:

@@ -16,6 +16,7 @@ _DISK = re.compile(r"(scsi|virtio|sata|ide)\d+")
 _INTEGER = re.compile(r"(?:current=)?(\d+)")
 _UUID = re.compile(r"(?:^|,)uuid=([0-9a-fA-F-]{36})")
 _CTIME = re.compile(r"(?:^|,)ctime=([0-9]{1,10})")
+_UID = re.compile(r"(?:^|,)uid=([a-z2-7]{20})(?:,|$)")
 _MIB = 1024 * 1024
 _LXC_TEXTS = ("rootfs", "net0", "ostype", "arch", "hostname", "searchdomain", "nameserver", "features", "timezone")
 _QEMU_TEXTS = ("agent", "boot", "cpu", "machine", "ostype")
@@ -68,6 +69,8 @@ def relevant(kind: str, config: Entry) -> dict[str, Any]:
         known["uuid"] = uuid[1].lower()  # the serial number may contain the secret address of cloud-init's data
     if kind == "qemu" and (ctime := _CTIME.search(str(config.get("meta") or ""))):
         known["ctime"] = int(ctime[1])
+    if uid := _UID.search(str(config.get("meta") or "")):
+        known["uid"] = uid[1]
     return known
 
 
@@ -176,7 +179,7 @@ def _configured(config: Entry) -> dict[str, Any]:
         "tags": tags(str(config.get("tags") or "")),
         "onboot": _is_set(config.get("onboot")),
         "description": str(config.get("description") or "")[:_DESCRIPTION],
-        **({"pending_changes": config["pending_changes"]} if "pending_changes" in config else {}),
+        **{key: config[key] for key in ("pending_changes", "uid") if key in config},
     }
 
 

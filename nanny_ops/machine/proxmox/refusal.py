@@ -14,6 +14,7 @@ from nanny_ops.errors import (
     NoQuorum,
     ProxmoxError,
     ProxmoxGone,
+    SnapshotHeld,
     SnapshotImpossible,
     SnapshotInTheWay,
     SnapshotNeeded,
@@ -45,6 +46,11 @@ ERRORS: tuple[tuple[str, type[ProxmoxError], str], ...] = (
             "{volume} can only be rolled back to its newest snapshot; remove those newer than {name} first. "
             "On ZFS, 'zfs list -t snapshot' also shows those that Proxmox VE does not list."
         ),
+    ),
+    (
+        r"snapshot '(?P<name>[^']+)' needed by replication job '(?P<job>[\d-]+)'",
+        SnapshotHeld,
+        "snapshot {name} stays until the replication {job} has run again; 'pvesr schedule-now {job}' starts that.",
     ),
     (r"snapshot feature is not available", SnapshotImpossible, "the guest's storage does not support snapshots."),
     (r"(?:CT|VM) \d+ already running", GuestRunning, "the guest is already running."),

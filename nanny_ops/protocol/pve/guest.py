@@ -119,6 +119,8 @@ class GuestFacts:
     #: Of a VM: the UUID in its option ``smbios1``, and the time of creation in its option ``meta``.
     uuid: Word | None = None
     ctime: Moment | None = None
+    #: The lasting identity in its option ``meta``, since Proxmox VE 9.3.
+    uid: Word | None = None
 
 
 def is_agent_enabled(option: str) -> bool:

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 from annotated_types import MaxLen
 
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, disk_size
+from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, TRUE, disk_size
 
 #: The share of a storage that stays free beside a snapshot, and the most bytes that this may come to.
 RESERVE, MAX_RESERVE = 0.02, 50 * 1024**3
@@ -44,6 +44,8 @@ class StorageSetup:
     thick: bool = False
     #: Whether its snapshots are volumes of their own.
     volume_chain: bool = False
+    #: Whether LVM keeps a removed volume until it is wiped (``saferemove``).
+    wipes: bool = False
 
     @classmethod
     def of(cls, row: Mapping[str, Any]) -> "StorageSetup":
@@ -54,6 +56,7 @@ class StorageSetup:
             type=kind,
             thick=kind == "lvm" or (kind in _ZFS and not row.get("sparse")),
             volume_chain=bool(row.get("snapshot-as-volume-chain")),
+            wipes=kind == "lvm" and str(row.get("saferemove")) in TRUE,
         )
 
     @property
@@ -62,14 +65,19 @@ class StorageSetup:
         return self.type in _ZFS or self.volume_chain
 
     def snapshot_claim(self, guest_kind: str, disks: Iterable[str], by_zfs: Mapping[str, int]) -> int:
-        """Return the bytes that a snapshot of a guest's disks may claim here at once.
+        """Return the bytes that a snapshot of a guest's disks and the rollback to it may claim here at once.
 
         A disk counts with its full size, unless ZFS has told the claim of its volume.
         """
         if not self.thick or guest_kind != "qemu":
             return 0
         own = [disk for disk in disks if disk.startswith(f"{self.name}:")]
-        return sum(by_zfs.get(_BASE.sub(":", disk.partition(",")[0]), disk_size(disk)) for disk in own)
+        claim = sum(by_zfs.get(_BASE.sub(":", disk.partition(",")[0]), disk_size(disk)) for disk in own)
+        return claim + self.rollback_claim(own)
+
+    def rollback_claim(self, disks: Iterable[str]) -> int:
+        """Return the bytes of the volumes that a rollback allocates here before the old ones are wiped."""
+        return self._size(disks) if self.wipes and self.volume_chain else 0
 
     def room_for_patch(self, guest_kind: str, total: int, *, is_written: bool, has_snapshot: bool) -> int:
         """Return the free bytes below which a guest with a disk on this storage of ``total`` bytes is not patched.

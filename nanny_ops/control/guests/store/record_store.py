@@ -97,7 +97,7 @@ def resembling(tx: Tx, team_id: str, wanted: Collection[Signs]) -> list[Record]:
     """Return the guests of a team that share a sign with one of these."""
     shared = [
         guests.c.signs[name].as_string().in_({getattr(signs, name) for signs in wanted} - {""})
-        for name in ("name", "mac_address", "uuid")
+        for name in ("uid", "name", "mac_address", "uuid")
     ]
     return _records(tx, (guests.c.team_id == team_id) & or_(*shared))
 

@@ -3,6 +3,7 @@
 The nodes share monitors and OSDs in turn, and each pool keeps its replicas on different nodes.
 """
 
+import re
 from dataclasses import replace
 from itertools import cycle
 from typing import Any
@@ -10,7 +11,17 @@ from typing import Any
 from nanny_ops.lab.pve.api import Api, Route, Row
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import Refusal
+from nanny_ops.lab.pve.release import has_additions_of_9_3
 from nanny_ops.lab.pve.state.cluster import Ceph
+
+#: The checks and flags with which Proxmox VE 9.3 restarts daemons.
+_BENIGN = re.compile(
+    r"AUTH_INSECURE_(GLOBAL_ID_RECLAIM(_ALLOWED)?|KEYS_(ALLOWED|CREATABLE)|SERVICE_TICKETS)"
+    r"|AUTH_INSECURE_(CLIENT|SERVICE|ROTATING_SERVICE)_KEY_TYPE"
+    r"|BLUESTORE_(BLUEFS_OVERSIZED|DISK_SIZE_MISMATCH|SLOW_OP_ALERT)"
+    r"|LARGE_OMAP_OBJECTS|MON_CLOCK_SKEW|PG_NOT_(DEEP_)?SCRUBBED|RECENT_CRASH|TELEMETRY_CHANGED"
+)
+_BENIGN_FLAGS = frozenset({"noautoscale", "nodeep-scrub", "noout", "noscrub", "nosnaptrim", "notieragent"})
 
 
 def status(api: Api, _call: Call) -> Any:
@@ -22,7 +33,7 @@ def status(api: Api, _call: Call) -> Any:
     monitors = list(_monitors(api))
     return {
         "fsid": ceph.fsid,
-        "health": {"status": ceph.health, "checks": _checks(ceph), "mutes": []},
+        "health": {"status": ceph.health, "checks": _checks(ceph, api.cluster.release), "mutes": []},
         "quorum_names": monitors,
         "monmap": {"fsid": ceph.fsid, "mons": [{"name": name, "rank": n} for n, name in enumerate(monitors)]},
         "osdmap": {"num_osds": ceph.osds, "num_up_osds": ceph.osds_up, "num_in_osds": ceph.osds_in},
@@ -94,11 +105,23 @@ def _installed(api: Api) -> Ceph:
     return api.cluster.ceph
 
 
-def _checks(ceph: Ceph) -> Row:
-    return {
+def _checks(ceph: Ceph, release: str) -> Row:
+    checks: Row = {
         name: {"severity": ceph.health, "summary": {"message": text, "count": 1}, "detail": []}
         for name, text in ceph.checks.items()
     }
+    if has_additions_of_9_3(release):
+        for name, check in checks.items():
+            check["blocks-restart"] = {kind: int(_blocks(ceph, name, kind)) for kind in ("osd", "mon", "mgr", "mds")}
+    return checks
+
+
+def _blocks(ceph: Ceph, check: str, daemon: str) -> bool:
+    if check == "OSDMAP_FLAGS":
+        return daemon == "osd" and not ceph.flags <= _BENIGN_FLAGS
+    if check == "MGR_DOWN":
+        return daemon == "osd"
+    return not _BENIGN.fullmatch(check)
 
 
 ROUTES = (

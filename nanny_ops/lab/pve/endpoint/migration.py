@@ -25,14 +25,20 @@ TASKS = {"lxc": "vzmigrate", "qemu": "qmigrate"}
 def where(api: Api, call: Call) -> Any:
     """Return the nodes that a guest could move to."""
     guest, reading = find_guest(api, call)
-    others = [node.name for node in api.cluster.nodes.values() if node.online and node.name != guest.node]
+    refused = {
+        name: {"guest-identity-unsupported": {"version": version, "required-version": migration_check.KEEPS_UIDS}}
+        for name, version in migration_check.too_old(api.cluster, guest).items()
+    }
+    others = [
+        node.name for node in api.cluster.nodes.values() if node.online and node.name not in (guest.node, *refused)
+    ]
     running = int(reading.running)
     if guest.kind == "lxc":
-        return {"running": running, "allowed-nodes": others, "not-allowed-nodes": {}}
+        return {"running": running, "allowed-nodes": others, "not-allowed-nodes": refused}
     local = migration_check.local_volumes(api.cluster, guest)
     disks = [{"volid": volume.volid, "size": volume.size, "cdrom": 0} for volume in local]
     nothing: dict[str, Any] = {"local_resources": [], "mapped-resources": [], "mapped-resource-info": {}}
-    return nothing | {"running": running, "local_disks": disks, "allowed_nodes": others, "not_allowed_nodes": {}}
+    return nothing | {"running": running, "local_disks": disks, "allowed_nodes": others, "not_allowed_nodes": refused}
 
 
 def migrate(api: Api, call: Call) -> Any:
@@ -47,6 +53,7 @@ def migrate(api: Api, call: Call) -> Any:
     if reading.running and not call.flag("online") and not call.flag("restart"):
         description = "container without --online or --restart" if guest.kind == "lxc" else "VM without --online"
         raise Refusal(500, f"can't migrate running {description}")
+    migration_check.check_identity(api.cluster, guest, target)
     sid = f"{'ct' if guest.kind == 'lxc' else 'vm'}:{guest.vmid}"
     if sid in api.cluster.ha and api.cluster.ha[sid].managed:
         return api.tasks.begin(call.node, "hamigrate", guest.vmid, call.caller.who, partial(_request, api, sid, target))

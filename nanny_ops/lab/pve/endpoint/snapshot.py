@@ -1,5 +1,6 @@
 """Endpoints for a guest's snapshots; most errors appear only in the task."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -108,6 +109,8 @@ def _delete(api: Api, call: Call, worker: Worker, *, volumes_only: bool = False)
     _await_turn(api, guest, worker, "Failed to obtain guest migration lock - replication running?")
     with api.lock:
         snapshot.existing(guest, name)
+        if not call.flag("force"):
+            _check_not_needed(api, guest, name)
         snapshot.check_lock(guest)
         _lock(api, guest, "snapshot-delete", worker)
         guest.snapshots[name]["snapstate"] = "delete"
@@ -125,6 +128,13 @@ def _delete(api: Api, call: Call, worker: Worker, *, volumes_only: bool = False)
         _reserve(api, guest, len(guest.snapshots))
     finally:
         _unlock(api, guest, worker)
+
+
+def _check_not_needed(api: Api, guest: Guest, name: str) -> None:
+    """Raise Refusal while a replication has no snapshot of its own to go on from."""
+    for job in api.cluster.replications.values():
+        if job.vmid == guest.vmid and job.undone_sync == job.last_sync:
+            raise Refusal(500, f"snapshot '{name}' needed by replication job '{job.job_id}' - run replication first")
 
 
 def rollback(api: Api, call: Call) -> Any:
@@ -150,6 +160,8 @@ def _rollback(api: Api, call: Call, worker: Worker, *, volumes_only: bool = Fals
     if api.cluster.power.read(guest).running:
         api.cluster.power.stop(guest)
     worker.spend(1)
+    _remove_replication_snapshots(api, guest, name)
+    _check_room_beside_wiped(api, guest)
     snapshot.roll_back_volumes(guest, name, api.cluster.storages, worker.log)
     api.cluster.power.restore(guest, name)
     snapshot.roll_back(guest, name)
@@ -157,6 +169,22 @@ def _rollback(api: Api, call: Call, worker: Worker, *, volumes_only: bool = Fals
     _unlock(api, guest, worker)
     if call.flag("start"):
         _start_again(api, call, guest)
+
+
+def _remove_replication_snapshots(api: Api, guest: Guest, name: str) -> None:
+    for key, job in list(api.cluster.replications.items()):
+        if job.vmid == guest.vmid and job.last_sync > guest.snapshots[name]["snaptime"]:
+            api.cluster.replications[key] = replace(job, undone_sync=job.last_sync)
+
+
+def _check_room_beside_wiped(api: Api, guest: Guest) -> None:
+    """Raise Refusal if LVM has no room for a new volume while the old one waits to be wiped; not recorded."""
+    for volume in guest.volumes:
+        storage = api.cluster.storages.get(volume.storage)
+        if storage is not None and storage.kind == "lvm" and storage.options.get("saferemove", "0") != "0":
+            total, used = usage(storage, api.cluster.nodes[guest.node])
+            if volume.size > total - used:
+                raise Refusal(500, f"can't allocate new volume {volume.volid}: not enough free space")
 
 
 def without_binds(api: Api, node: str, verb: str, vmid: str, name: str, description: str = "") -> str:

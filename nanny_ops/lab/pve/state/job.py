@@ -47,6 +47,8 @@ class Replication:
     pid: int = 0
     #: The error with which each further run fails; empty if it works.
     fault: str = ""
+    #: The ``last_sync`` whose snapshot a rollback has removed.
+    undone_sync: int | None = None
 
     @property
     def job_id(self) -> str:

@@ -75,6 +75,28 @@ def test_uuid_and_time_of_creation_tell_vms_apart(changed, expected):
     assert decide(replace(vm, **changed), NO_TASK, [Known(id="db", signs=vm, **IN_PLACE)]).identity == expected
 
 
+@pytest.mark.parametrize(
+    ("tasks", "place", "expected"),
+    [
+        (NO_TASK, IN_PLACE, "same"),
+        (RESTORED, IN_PLACE, "set_back"),
+        (GuestTasks(rolled_back_at=101), IN_PLACE, "set_back"),
+        (NO_TASK, GONE, "set_back"),
+        (NO_TASK, GONE_FAR, "same"),
+        (NO_TASK, BESIDE, "copy"),
+        (RESTORED, FAR, "copy"),
+    ],
+)
+def test_equal_uid_outweighs_name_and_address_unless_both_guests_exist(tasks, place, expected):
+    known = [Known(id="lookalike", signs=STRANGER, **GONE), Known(id="db", signs=replace(DB, uid="u"), **place)]
+    assert decide(replace(STRANGER, uid="u"), tasks, known) == Decision(expected, ("db",))
+
+
+def test_unique_restore_keeps_its_record_despite_a_new_uid():
+    known = Known(id="db", signs=replace(DB, uid="u"), **GONE)
+    assert decide(replace(OTHER_MAC, uid="v"), RESTORED, [known]).continued == "db"
+
+
 def test_guest_that_matches_two_records_equally_joins_neither():
     twins = [Known(id="one", signs=DB, **GONE), Known(id="two", signs=DB)]
     assert decide(DB, RESTORED, twins) == Decision(Identity.UNCLEAR, ("one", "two"))

@@ -426,3 +426,13 @@ def test_schedules_that_follow_a_guest_to_another_vmid_are_audited(home, vmid, a
     home.put(vmid, "db", 4)
     home.all_say()
     assert home.audited() == actions
+
+
+def test_record_follows_its_uid_although_a_copy_with_its_name_and_address_has_its_vmid(home):
+    home.put(150, "wiki", 50, uid="original")
+    home.all_say()
+    record = home.guest(150).id
+    home.put(150, "wiki", 50, "restored", uid="copy")
+    home.put(151, "handbook", 51, "restored", uid="original")
+    home.all_say()
+    assert home.guest(151).id == record != home.guest(150).id

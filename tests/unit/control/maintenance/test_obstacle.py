@@ -38,6 +38,10 @@ def newer_qemu(pve: SimulatedPve) -> None:
     pve.state.nodes["pve1"].qemu = "9.2"
 
 
+def not_updated(*nodes: str) -> Change:
+    return lambda pve: [setattr(pve.state.nodes[node], "former_release", "9.2") for node in nodes]
+
+
 @pytest.mark.parametrize(
     ("kind", "settings", "changes", "text"),
     [
@@ -48,6 +52,7 @@ def newer_qemu(pve: SimulatedPve) -> None:
         ("lxc", {"rootfs": "zfs:basevol-900-disk-0/subvol-100-disk-0,size=1G"}, [], "linked clone"),
         ("lxc", {"hookscript": HOOK}, [lambda pve: pve.put_hook("pve1")], f"pve2 lacks the hook script {HOOK}"),
         ("qemu", {"vga": "std,clipboard=vnc"}, [], "clipboard=vnc"),
+        ("lxc", {}, [not_updated("pve2", "pve3")], "pve2 must first be updated to Proxmox VE 9.2.33 or later"),
         ("qemu", {"amd-sev": "type=snp"}, [], "amd-sev"),
         ("qemu", {"intel-tdx": "type=tdx"}, [], "intel-tdx"),
         ("qemu", {}, [newer_qemu], "lacks a QEMU that runs pc-q35-9.2+pve0"),
@@ -71,6 +76,7 @@ def test_guest_that_cannot_migrate_is_planned_as_blocked(
     ("kind", "settings", "changes", "target"),
     [
         ("qemu", {}, [snapshot], "pve2"),
+        ("qemu", {}, [not_updated("pve2")], "pve3"),
         ("lxc", {"storage": "zfs"}, [snapshot], "pve2"),
         ("qemu", {"storage": "zfs"}, [snapshot, replicate], "pve3"),
         ("lxc", {"hookscript": HOOK}, [hook], "pve3"),
@@ -86,6 +92,15 @@ def test_migratable_guest_is_placed_on_a_node_that_accepts_it(
         change(pve)
     assert [placement.target for placement in planned(pve)] == [target]
     assert (pve.evacuate({100: target}).outcome, pve.do("restore").outcome) == ("ok", "ok")
+
+
+def test_guest_keeps_running_on_an_updated_node_that_refuses_its_way_back(tmp_path: Path) -> None:
+    pve = SimulatedPve(tmp_path)
+    not_updated("pve1")(pve)
+    pve.add(100)
+    assert pve.evacuate({100: "pve2"}).outcome == "ok"
+    assert "upgrade the node first" in pve.do("restore").reason
+    assert pve.running() == {100: "pve2"}
 
 
 def test_a_replicated_vm_waits_for_room_beside_its_replica(tmp_path: Path) -> None:

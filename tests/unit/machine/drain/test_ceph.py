@@ -1,10 +1,13 @@
 """The gate ``ceph`` asks Ceph what it can spare."""
 
+from pathlib import Path
+
 import pytest
 
 from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.machine.drain import ceph
 from nanny_ops.machine.drain.gate import read_gate
+from tests.fakes.simulated_pve import SimulatedPve
 from tests.unit.machine.drain.node import Node
 
 #: Says what Ceph says if the OSDs 0 and 3 hold two replicas of one placement group.
@@ -36,7 +39,7 @@ def test_ceph_must_be_healthy_and_able_to_spare_the_node(node: Node) -> None:
 
 
 def test_warnings_that_say_nothing_about_redundancy_pass(node: Node) -> None:
-    checks = dict.fromkeys(ceph.HARMLESS, "1 daemon")
+    checks = dict.fromkeys((*ceph.HARMLESS, ceph.OLD_VERSION), "1 daemon")
     assert {"RECENT_CRASH", "PG_NOT_DEEP_SCRUBBED", "DAEMON_OLD_VERSION"} <= checks.keys()
     assert reason(node, Ceph(health="HEALTH_WARN", checks=checks, flags={"noout", "noscrub"})) == ""
 
@@ -52,3 +55,24 @@ def test_gate_fails_unless_all_osds_of_the_node_can_stop_at_once(node: Node) -> 
     assert reason(node, state) == ""
     program.with_suffix(".by-osd").touch()
     assert "all OSDs of this node at once" in reason(node, state)
+
+
+@pytest.mark.parametrize(
+    ("check", "severity", "passes_on"),
+    [
+        ("AUTH_INSECURE_SERVICE_KEY_TYPE", "HEALTH_ERR", ["9.2", "9.3"]),
+        ("DAEMON_OLD_VERSION", "HEALTH_WARN", ["9.2", "9.3"]),
+        ("BLUESTORE_BLUEFS_OVERSIZED", "HEALTH_WARN", ["9.3"]),  # only Proxmox VE knows it
+        ("MGR_DOWN", "HEALTH_WARN", []),
+        ("AUTH_BAD_CAPS", "HEALTH_ERR", []),
+    ],
+)
+def test_proxmox_decides_which_checks_block_where_it_can(
+    tmp_path: Path, check: str, severity: str, passes_on: list[str]
+) -> None:
+    for release in ("9.2", "9.3"):
+        pve = SimulatedPve(tmp_path, release)
+        pve.state.ceph = Ceph(health=severity, checks={check: "1 daemon"})
+        found = read_gate(pve.access(), "ceph")
+        assert found.state == ("ok" if release in passes_on else "waiting")
+        assert ("ceph health mute" in found.reason) == (release not in passes_on)

@@ -30,6 +30,19 @@ def test_bulk_actions_and_restarts_of_daemons_are_waited_for(node: Node, kind: s
     assert found == {"tasks": f"The task {kind} is running on pve2."}
 
 
+def test_unknown_task_holds_only_the_node_whose_reboot_would_cut_it_off(node: Node) -> None:
+    over = threading.Event()
+
+    def work(_worker: object) -> None:
+        over.wait(60)
+
+    for name, kind in ("pve1", "later"), ("pve2", "later"), ("pve1", "vncshell"):
+        node.lab.tasks.begin(name, kind, "", "root@pam", work)
+    found = closed(node)
+    over.set()
+    assert found == {"tasks": "The task later is running on pve1."}
+
+
 def test_the_cluster_must_be_idle(node: Node) -> None:
     over = threading.Event()
 

@@ -9,6 +9,8 @@ import pytest
 
 from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
 from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.job import Replication
+from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.interface.verbs import JobResult, PruneJob, RollbackJob
 from nanny_ops.machine.jobs.prune_job import PruneRun
@@ -301,6 +303,29 @@ def test_the_removal_of_a_held_snapshot_is_put_off(node: Node, monkeypatch: pyte
     assert result.outcome == "blocked"
     assert [removal.outcome for removal in result.removals] == ["left"]
     assert node.pve.done("vzdelsnapshot") == []
+
+
+def test_removal_after_a_rollback_waits_for_the_next_replication(node: Node) -> None:
+    jobs = node.pve.state.replications
+    node.pve.rounds(3)
+    jobs["102-0"] = Replication(ON_ZFS, 0, "pve2", last_sync=int(node.pve.time))
+    assert node.order_rollback(ON_ZFS).outcome == "ok"
+    result = node.prune(ON_ZFS)
+    assert (result.outcome, node.guests[ON_ZFS].lock) == ("blocked", "")
+    assert "pvesr schedule-now 102-0" in result.reason
+    jobs["102-0"] = replace(jobs["102-0"], last_sync=int(node.pve.time))
+    assert node.prune(ON_ZFS).outcome == "ok"
+
+
+def test_vm_is_left_running_if_its_new_volume_would_not_fit_beside_the_wiped_one(tmp_path: Path) -> None:
+    node = Node(tmp_path, "qemu")
+    chain = Storage("pool", "lvm", options={"snapshot-as-volume-chain": "1", "saferemove": "1"})
+    node.pve.state.storages["pool"] = chain
+    chain.usage["pve1"] = (100 << 30, 97 << 30)
+    assert "needs 4096 MiB there, but it has 3072 MiB" in node.order_rollback(SHARED).reason
+    assert (node.rollbacks, SHARED in node.pve.running()) == (0, True)
+    chain.usage["pve1"] = (100 << 30, 95 << 30)
+    assert node.order_rollback(SHARED).outcome == "ok"
 
 
 def test_a_failed_removal_leaves_no_lock_and_is_made_up_for(node: Node) -> None:

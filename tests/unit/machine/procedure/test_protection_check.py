@@ -39,7 +39,12 @@ def check_snapshot(folder: Path, api: Recorded) -> None:
 
 @pytest.mark.parametrize(
     ("options", "enough", "too_little"),
-    [({"type": "zfspool", "sparse": 1}, 50, 2), ({"type": "zfspool"}, 600, 510), ({"type": "lvm"}, 600, 510)],
+    [
+        ({"type": "zfspool", "sparse": 1}, 50, 2),
+        ({"type": "zfspool"}, 600, 510),
+        ({"type": "lvm"}, 600, 510),
+        ({"type": "lvm", "snapshot-as-volume-chain": 1, "saferemove": 1}, 1100, 1010),
+    ],
 )
 def test_the_room_for_a_snapshot_depends_on_the_pool_and_not_on_an_iso(
     tmp_path: Path, options: dict[str, Any], enough: int, too_little: int
@@ -70,6 +75,18 @@ def test_the_temporary_copy_must_fit_the_root_file_system_unless_there_is_a_tmpd
         protection_check.before_backup(context, pve)
     api.say("nodes/pve1/vzdump/defaults", {"tmpdir": "/srv/tmp"})
     protection_check.before_backup(context, pve)
+
+
+def test_proxmox_is_asked_whether_an_unknown_storage_needs_the_temporary_copy(tmp_path: Path) -> None:
+    api = node("lxc", 100, type="plugin").say("nodes/pve1/storage/pbs/status", {"avail": 999 * GIB})
+    api.say("nodes/pve1/lxc/101/status/current", {"status": "running", "disk": 60 * GIB})
+    api.say("nodes/pve1/status", {"rootfs": {"avail": 30 * GIB}}).say("nodes/pve1/vzdump/defaults", {})
+    context, pve = Play(tmp_path, Plan(backup_storage="pbs")).context(), PveGuest(api, "pve1", 101)
+    api.say("nodes/pve1/lxc/101/feature", {"hasFeature": 1})
+    protection_check.before_backup(context, pve)
+    api.say("nodes/pve1/lxc/101/feature", {"hasFeature": 0})
+    with pytest.raises(SnapshotImpossible, match="root file system"):
+        protection_check.before_backup(context, pve)
 
 
 def test_a_volume_chain_rolls_back_only_to_its_newest_snapshot() -> None:

@@ -26,3 +26,9 @@ def test_vm_is_reported_with_its_uuid_and_creation_but_not_its_serial_number():
     body = facts.qemu_body({"vmid": 200, "node": "pve1"}, facts.relevant("qemu", config))
     assert (body["uuid"], body["ctime"]) == (uuid, 1798700396)
     assert "c2VjcmV0" not in str(body)
+
+
+def test_uid_of_containers_and_vms_is_reported() -> None:
+    config, resource = {"meta": "rtime=1798700396000,uid=abcdefghijklmnopq234"}, {"vmid": 101, "node": "pve1"}
+    for kind, body in ("lxc", facts.lxc_body), ("qemu", facts.qemu_body):
+        assert body(resource, facts.relevant(kind, config))["uid"] == "abcdefghijklmnopq234"
