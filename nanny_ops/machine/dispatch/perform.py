@@ -1,6 +1,7 @@
 """Execute verbs in this process, as the alternative to the privileged helper's socket."""
 
 import os
+from dataclasses import replace
 from pathlib import Path
 
 from nanny_ops.machine.dispatch.perform_job import perform_job
@@ -40,7 +41,7 @@ from nanny_ops.machine.interface.verbs import (
 from nanny_ops.machine.proxmox import control_plane_guest
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.delegation import AskHelper
-from nanny_ops.machine.proxmox.permissions import Permissions
+from nanny_ops.machine.proxmox.permissions import Permissions, first_expiry
 from nanny_ops.machine.proxmox.pmxcfs import is_local
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.readings import host, metrics, tracer
@@ -82,7 +83,8 @@ def perform(
 def _read_privileges(verb: ReadPrivileges) -> JobToken:
     with Client(verb.access) as api:
         paths = api.get("access/permissions", **({"userid": verb.token_id} if verb.token_id else {}))
-    return Permissions(paths if isinstance(paths, dict) else {}).to_job_token()
+        expires = first_expiry(api, {api.token_id, verb.token_id or api.token_id})
+    return replace(Permissions(paths if isinstance(paths, dict) else {}).to_job_token(), expires=expires)
 
 
 def _find_control_plane(verb: FindControlPlane) -> Addresses:

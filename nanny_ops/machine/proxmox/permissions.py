@@ -1,8 +1,11 @@
 """The privileges of a token, from /access/permissions, to detect lists that Proxmox VE has filtered."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
+from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.proxmox.task import Api
 from nanny_ops.protocol.agents.policy import JOB_PRIVILEGES, MAX_WORDS, JobToken
 
 
@@ -62,6 +65,17 @@ class Permissions:
         """Return whether the nearest listed parent path propagates the privilege (1, not 0)."""
         nearest = next((self._paths[place] for place in _upwards(path) if place in self._paths), {})
         return nearest.get(privilege) == 1
+
+
+def first_expiry(api: Api, token_ids: Iterable[str]) -> int | None:
+    """Return when the first of some tokens expires; None if none is known to."""
+    ends = []
+    for token_id in token_ids:
+        user, _, name = token_id.partition("!")
+        with suppress(ProxmoxError):  # the user may be gone, and a token of the Ansible role may not read users
+            tokens = api.get(f"access/users/{user}").get("tokens") or {}
+            ends.append(int(tokens.get(name, {}).get("expire") or 0))
+    return min(filter(None, ends), default=None)
 
 
 def _upwards(path: str) -> Iterator[str]:

@@ -5,6 +5,7 @@ with its original's address. A clone gets the settings of its snapshot, so the o
 snapshot is taken. Each change is recorded first; :mod:`nanny_ops.machine.rehearsal.removal` undoes it after a crash.
 """
 
+import re
 import secrets
 import zlib
 from contextlib import suppress
@@ -23,10 +24,14 @@ from nanny_ops.machine.proxmox.task import Upid
 from nanny_ops.machine.rehearsal import admission, isolation, removal
 from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.protocol import rehearsal
+from nanny_ops.protocol.pve.volume import TRUE
 from nanny_ops.protocol.snapshot import REHEARSAL
 
 #: IDs of clones. They are far from those that Proxmox VE offers, and fit the names of interfaces.
 FIRST_VMID, VMIDS, VMIDS_OF_A_NODE = 900_000, 100_000, 10
+#: Proxmox VE offers its next ID to all who ask, and reserves it for none; a clone tries this many.
+VMID_ATTEMPTS = 10
+_VMID_TAKEN = re.compile(r"\d+ already exists|guest ID \d+ was used before")
 
 
 def vmids_of(node: str) -> range:
@@ -61,8 +66,15 @@ def make(context: JobContext, node: Node, pve: PveGuest) -> PendingClone:
     _take_snapshot(node, original, clone)
     admission.check_snapshot(pve, original, clone.snapshot)
     is_linked = is_linked and _has_linked_clones(node, original, clone.snapshot)
-    context.journal.note(clone=clone.vmid)
-    _copy(context, node, original, clone, is_linked=is_linked)
+    for attempt in range(1, VMID_ATTEMPTS + 1):
+        context.journal.note(clone=clone.vmid)
+        try:
+            _copy(context, node, original, clone, is_linked=is_linked)
+            break
+        except ProxmoxError as error:
+            if attempt == VMID_ATTEMPTS or not _VMID_TAKEN.search(str(error.details.get("reason"))):
+                raise
+        clone = replace(clone, vmid=_unused_vmid(node, pve.node, storages))
     _isolate(context, node, clone)
     return clone
 
@@ -75,11 +87,17 @@ def _unused_vmid(node: Node, name: str, storages: list[str]) -> int:
     """Return an ID that no guest has and no volume, so that all volumes of that ID will be the clone's."""
     used = {int(row["vmid"]) for row in node.api.get("cluster/resources", type="vm")}
     used |= {clone.vmid for clone in pending_clone.list_pending(node.folder)}  # their removal is still being tried
-    vmids = vmids_of(name)
+    rule = node.api.get("cluster/options").get("next-id") or {}
+    if str(rule.get("enforce")) in TRUE:
+        vmids = [int(node.api.get("cluster/nextid"))]
+        lack = f"The option next-id gives its clone the ID {vmids[0]}, but disks or a clone are left under that ID."
+    else:
+        vmids = list(vmids_of(name))
+        lack = f"Its clone needs an ID from {vmids[0]} to {vmids[-1]}, and guests or disks have them all."
     for vmid in vmids:
         if vmid not in used and not any(removal.volumes(node, name, storage, vmid) for storage in storages):
             return vmid
-    raise admission.refusal(f"Its clone needs an ID from {vmids[0]} to {vmids[-1]}, and guests or disks have them all.")
+    raise admission.refusal(lack)
 
 
 def _take_snapshot(node: Node, original: Guest, clone: PendingClone) -> None:

@@ -112,6 +112,8 @@ class JobToken:
     state: Literal["known", "missing", "unknown"]
     reason: Annotated[str, MaxLen(1024)] = ""
     privileges: Annotated[dict[Annotated[str, MaxLen(255)], Words], MaxLen(MAX_WORDS)] = field(default_factory=dict)
+    #: When it or the agent's own token expires, in seconds since 1970; null if neither is known to.
+    expires: Annotated[int, Ge(0), Le(2**62)] | None = None
 
     def lacks(self, path: str, *privileges: str) -> bool:
         """Return whether a known token has none of these privileges on a path such as ``/vms/101``."""

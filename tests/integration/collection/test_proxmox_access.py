@@ -304,3 +304,16 @@ def test_permission_error_names_the_missing_privilege(cluster: Cluster) -> None:
 def test_invalid_url_or_login_raises_a_descriptive_error(cluster: Cluster, url: str, password: str, said: str) -> None:
     with pytest.raises(PveError, match=said):
         Pve(url or cluster.lab.nodes[0].url, "root@pam", password=password, verify=str(cluster.lab.ca_file))
+
+
+@pytest.mark.parametrize(("policy", "days"), [({"max-lifetime": 20 * DAY}, 20), ({"require-expiry": 1}, 365)])
+def test_token_policy_limits_only_new_tokens(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch, policy: dict[str, int], days: int
+) -> None:
+    cluster.have()
+    monkeypatch.setattr(cluster.lab.cluster, "token_policy", policy)
+    assert not cluster.have()["changed"]
+    token = cluster.access.tokens[cluster.have(rotate=True)["token_id"]]
+    assert round((token.expire - cluster.lab.now()) / DAY) == days
+    assert not cluster.have()["changed"]
+    assert cluster.have(now=token.expire - DAY, check=True)["changed"]

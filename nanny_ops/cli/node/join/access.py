@@ -6,13 +6,15 @@ names differ from those of the Ansible role and of the manual, whose users are n
 
 import json
 import re
+import time
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from nanny_ops.cli.node.join.step import Step, must, read, write
+from nanny_ops.cli.node.join.token_policy import DAY, TokenPolicy, read_token_policy
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.protocol.pve.pve_access import (
@@ -38,6 +40,8 @@ ONLY_AUDITS = f"{COMMENT}; its agent only audits"
 POOL_COMMENT = "nanny-ops; only for the clones of rehearsals"
 #: Our roles, and the user for which each was made.
 ROLES = {FORMER_ROLE: READER, JOB_ROLE: WORKER, SOURCE_ROLE: WORKER, CLONE_ROLE: WORKER}
+#: A token is replaced if it expires within these seconds; the control plane warns later than that.
+RENEWAL = 30 * DAY
 
 
 @dataclass(frozen=True)
@@ -51,10 +55,22 @@ class Present:
     users: Mapping[str, Mapping[str, Any]]
     grants: set[tuple[str, str, str]]
     narrow: frozenset[tuple[str, str, str]] = frozenset()
+    token_policy: TokenPolicy = field(default_factory=TokenPolicy)
 
     def tokens(self, user: str) -> set[str]:
         """Return the names of a user's tokens."""
         return set(self.users.get(user, {}).get("tokens") or ())
+
+    def separated_tokens(self, user: str) -> list[str]:
+        """Return the IDs of the nodes' tokens that hold only what is granted both to them and to their user."""
+        tokens = self.users.get(user, {}).get("tokens") or {}
+        ours = (name for name in sorted(tokens) if name.startswith(token_name("")))
+        return [f"{user}!{name}" for name in ours if int(tokens[name].get("privsep", 1))]
+
+    def our_grants(self, holder: str) -> set[tuple[str, str]]:
+        """Return path and role of those grants of a user or token that a join makes."""
+        roles = {AUDITOR, JOB_ROLE, SOURCE_ROLE, CLONE_ROLE}
+        return {(path, role) for path, who, role in self.grants - self.narrow if who == holder and role in roles}
 
 
 def read_present(api: Pvesh) -> Present:
@@ -66,6 +82,7 @@ def read_present(api: Pvesh) -> Present:
         users={user: api.get(f"access/users/{user}") for user in ours},
         grants=set(acl),
         narrow=frozenset(grant for grant, propagates in acl.items() if not propagates),
+        token_policy=read_token_policy(api),
     )
 
 
@@ -102,16 +119,17 @@ def plan_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
         (CLONE_ROLE, FOR_CLONES, "isolating and destroying clones", f"/pool/{CLONE_POOL}"),
     ):
         yield from _plan_role(present, role, privileges, purpose)
-        if (path, WORKER, role) not in present.grants - present.narrow:
-            yield _pveum(f"Give {WORKER} {role} on {path}", "acl", "modify", path, "--users", WORKER, "--roles", role)
+        for holder in (WORKER, *present.separated_tokens(WORKER)):
+            if (path, role) not in present.our_grants(holder):
+                yield _pveum(f"Give {holder} {role} on {path}", "acl", "modify", *_grant(path, holder, role))
 
 
 def plan_end_of_rehearsals(present: Present, api: Pvesh) -> Iterator[Step]:
     """Yield the steps that undo :func:`plan_rehearsals`; a role or a pool that somebody else uses stays."""
-    ours = {grant for grant in present.grants if grant[1] == WORKER and grant[2] in {SOURCE_ROLE, CLONE_ROLE}}
-    for path, user, role in sorted(ours):
-        text = f"Take the role {role} on {path} from {user}"
-        yield _pveum(text, "acl", "delete", path, "--users", user, "--roles", role)
+    ours = {grant for grant in present.grants if _user_of(grant[1]) == WORKER and grant[2] in {SOURCE_ROLE, CLONE_ROLE}}
+    for path, holder, role in sorted(ours):
+        text = f"Take the role {role} on {path} from {holder}"
+        yield _pveum(text, "acl", "delete", *_grant(path, holder, role))
     for role in (SOURCE_ROLE, CLONE_ROLE):
         yield from _plan_role_removal(present, role)
     is_ours = any((row["poolid"], row.get("comment")) == (CLONE_POOL, POOL_COMMENT) for row in api.get("pools"))
@@ -178,14 +196,25 @@ def plan_token(
     """Yield the step that puts a working token of this node into a file, unless it has one."""
     name, held = token_name(node), read(file).strip()
     held_id, exists = held.partition("=")[0], name in present.tokens(user)
-    if exists and held_id == f"{user}!{name}":
-        is_separated = int(present.users[user]["tokens"][name].get("privsep", 1))
-        if not is_separated and not is_refused(held):
-            return
+    if exists and held_id == f"{user}!{name}" and _is_fit(present, user, name) and not is_refused(held):
+        return
     text = f"{'Replace' if exists else 'Create'} the API token {user}!{name}, and save it in {file}"
+    if lifetime := present.token_policy.lifetime:
+        day = time.strftime("%Y-%m-%d", time.gmtime(time.time() + lifetime))
+        text += f"; the token policy lets it expire on {day}, so join again before that day"
     if "=" in held and "!" in held_id and held_id != f"{user}!{name}":
         text += f"; {held_id} is no longer used here, and stays in Proxmox VE"
-    yield Step(text, partial(_make_token, user, name, file, comment, replace=exists))
+    yield Step(text, partial(_make_token, user, name, file, comment, present.token_policy, replace=exists))
+
+
+def _is_fit(present: Present, user: str, name: str) -> bool:
+    """Return whether a token has the privileges of its user, and does not expire soon."""
+    token, token_id = present.users[user]["tokens"][name], f"{user}!{name}"
+    if 0 < int(token.get("expire") or 0) < time.time() + RENEWAL:
+        return False
+    if token_id not in present.separated_tokens(user):
+        return True
+    return present.token_policy.is_separated and present.our_grants(user) <= present.our_grants(token_id)
 
 
 def plan_removal(present: Present, node: str) -> Iterator[Step]:
@@ -205,22 +234,37 @@ def plan_removal(present: Present, node: str) -> Iterator[Step]:
 
 def _plan_role_removal(present: Present, role: str) -> Iterator[Step]:
     """Yield the step that deletes one of our roles, unless the owner has given it to somebody else."""
-    if role in present.roles and not any(held == role and who != ROLES[role] for _, who, held in present.grants):
+    if role in present.roles and not any(
+        held == role and _user_of(who) != ROLES[role] for _, who, held in present.grants
+    ):
         yield _pveum(f"Delete the role {role}", "role", "delete", role)
+
+
+def _user_of(holder: str) -> str:
+    return holder.partition("!")[0]
+
+
+def _grant(path: str, holder: str, role: str) -> tuple[str, ...]:
+    return (path, "--tokens" if "!" in holder else "--users", holder, "--roles", role)
 
 
 def _pveum(text: str, *words: str) -> Step:
     return Step(text, partial(must, "pveum", *words))
 
 
-def _make_token(user: str, name: str, file: Path, comment: str, *, replace: bool) -> None:
+def _make_token(user: str, name: str, file: Path, comment: str, policy: TokenPolicy, *, replace: bool) -> None:
     """Create a token; Proxmox VE shows its secret only now, so one whose secret is lost is replaced."""
     if replace:
         must("pveum", "user", "token", "delete", user, name)
-    options = ("--privsep", "0", "--comment", comment, "--output-format", "json")
+    options = ["--privsep", str(int(policy.is_separated)), "--comment", comment, "--output-format", "json"]
+    if policy.lifetime:
+        options += ["--expire", str(int(time.time()) + policy.lifetime)]
     printed = must("pveum", "user", "token", "add", user, name, *options)
     try:
         secret = json.loads(printed)["value"]
     except (ValueError, KeyError, TypeError):
         raise MachineError("pveum has printed no secret for the token.") from None
+    if policy.is_separated:  # read anew, since earlier steps have given the user its roles
+        for path, role in sorted(read_present(Pvesh()).our_grants(user)):
+            must("pveum", "acl", "modify", *_grant(path, f"{user}!{name}", role))
     write(file, f"{user}!{name}={secret}\n", 0o600)

@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 
 from nanny_ops import __version__
 from nanny_ops.control.agents import agent_service
@@ -15,9 +15,11 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import agent_problem, missing_agent
 from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.presence.absence import Absences, Cause
+from nanny_ops.control.fleet.store import agent_problem_store
 from nanny_ops.control.fleet.store.inventory_store import ABANDONED_DAYS
 from nanny_ops.control.installation import disk
 from nanny_ops.control.installation import store as installation_store
+from nanny_ops.control.installation.checks import tokens
 from nanny_ops.control.installation.problem import AFTER_A_REBOOT, AT_ONCE, SOON, Problem, Tone
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
@@ -55,6 +57,7 @@ def find(tx: Tx, team_id: str, settings: Settings, now: datetime) -> Iterator[Pr
     yield from _without_orders(tx, active, settings, now)
     yield from _nodes_without_agent(enrolled, absences)
     yield from _limited(tx, reporting)
+    yield from _expiring_access(tx, reporting, now)
     yield from _doubtful_policies(tx, team_id, active)
     yield from _filling_disks(tx, team_id, reporting)
     yield from _outdated(reporting)
@@ -107,6 +110,19 @@ def _limited(tx: Tx, agents: Sequence[Agent]) -> Iterator[Problem]:
             code, lacking = "agent_without_stream", "its event stream"
         title = f"The agent on {agent.hostname} lacks {lacking}"
         yield _problem(agent, code, "warn", title, f"{first.text} {first.advice}", None if first.minor else SOON)
+
+
+def _expiring_access(tx: Tx, agents: Sequence[Agent], now: datetime) -> Iterator[Problem]:
+    policies = agent_problem_store.policies(tx, [agent.id for agent in agents])
+    for agent in agents:
+        expires = (policies.get(agent.id, {}).get("job_token") or {}).get("expires")
+        if not expires or expires > (now + tokens.NOTICE).timestamp():
+            continue
+        end = datetime.fromtimestamp(expires, UTC)
+        title = f"A Proxmox VE API token of {agent.hostname} {'expired' if end <= now else 'expires'} on {end:%Y-%m-%d}"
+        cause = "Its agent needs the token to read and protect guests."
+        problem = _problem(agent, "proxmox_token_expires", "bad" if end <= now else "warn", title, cause, AT_ONCE)
+        yield replace(problem, advice=f"To renew it, {missing_agent.JOIN}.")
 
 
 def _doubtful_policies(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Problem]:

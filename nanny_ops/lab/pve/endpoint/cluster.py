@@ -10,8 +10,6 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.shape import node as shape
 from nanny_ops.lab.pve.state.cluster import Cluster
 
-FIRST_ID, LAST_ID = 100, 999_999_999
-
 
 def status(api: Api, call: Call) -> Any:
     """Return the cluster and its nodes as the answering one sees them."""
@@ -19,24 +17,34 @@ def status(api: Api, call: Call) -> Any:
 
 
 def next_id(api: Api, call: Call) -> Any:
-    """Return the first free id of a guest, as text, or whether one is free. Raises Refusal 400."""
+    """Return the first free id of a guest, as text, or whether one is free. Raises Refusal."""
     taken = api.cluster.guests
     if wanted := call.number("vmid"):
         if wanted in taken:
             raise call.parameter_error(vmid=f"VM {wanted} already exists")
         return str(wanted)
-    return str(next(vmid for vmid in range(FIRST_ID, LAST_ID) if vmid not in taken))
+    spent = api.cluster.used_vmids if api.cluster.next_id.get("unique") else set()
+    offered = api.cluster.offered_vmids
+    for vmid in offered:
+        if vmid not in taken and vmid not in spent:
+            return str(vmid)
+    raise Refusal(500, f"unable to get any free VMID in range [{offered.start}, {offered.stop}]")
 
 
 def options(api: Api, _call: Call) -> Any:
     """Return the settings for all, and the tags that guests have."""
     tags = sorted({tag for guest in api.cluster.list_guests() for tag in guest.tags})
-    found = {"allowed-tags": tags, "crs": api.cluster.crs}
+    found = {
+        "allowed-tags": tags,
+        "crs": api.cluster.crs,
+        "next-id": api.cluster.next_id,
+        "token-policy": api.cluster.token_policy,
+    }
     return {"description": "", "mac_prefix": "BC:24:11"} | {name: value for name, value in found.items() if value}
 
 
 def change_options(api: Api, call: Call) -> None:
-    """Replace the options of the HA scheduler; the lab keeps no others. Raises Refusal."""
+    """Replace the options of the HA scheduler; the lab changes no others. Raises Refusal."""
     api.cluster.need_quorum()
     if call.given.keys() != {"crs"}:
         raise Refusal(501, "the lab changes only the option 'crs'")

@@ -187,9 +187,14 @@ def _template(api: Api, guest: Guest, pid: int) -> None:
 
 
 def need_unused(api: Api, vmid: int) -> None:
-    """Raise Refusal if a guest has this id."""
+    """Raise Refusal if a guest has this id, or ``next-id`` forbids it."""
     if taken := api.cluster.guests.get(vmid):
         raise Refusal(500, f"{WORD[taken.kind]} {vmid} already exists on node '{taken.node}'")
+    rule = api.cluster.next_id
+    if rule.get("enforce") and vmid not in api.cluster.offered_vmids:
+        raise Refusal(500, f"guest ID {vmid} is outside the allowed range")  # the real words are not known
+    if rule.get("enforce") and rule.get("unique") and vmid in api.cluster.used_vmids:
+        raise Refusal(500, f"guest ID {vmid} was used before")
 
 
 def need_storage(api: Api, name: str) -> None:

@@ -65,9 +65,27 @@ def add_token(api: Api, call: Call) -> Any:
         raise call.parameter_error(tokenid="Token already exists.")
     token = Token(whole, str(uuid.uuid4()), call.flag("privsep", default=True), call.number("expire"))
     token.comment = call.text("comment")
+    _apply_token_policy(api, token)
     api.access.tokens[whole] = token
     info = {"privsep": str(int(token.privsep))} | ({"comment": token.comment} if token.comment else {})
     return {"full-tokenid": whole, "info": info, "value": token.secret}
+
+
+def _apply_token_policy(api: Api, token: Token) -> None:
+    """Give a new token the policy's expiry, if that is the default. Raises Refusal if it breaks the policy."""
+    policy, now = api.cluster.token_policy, int(api.clock())
+    longest = policy.get("max-lifetime", 0)
+    if longest and not token.expire and policy.get("default-to-max-lifetime"):
+        token.expire = now + longest
+    if not token.expire and (longest or policy.get("require-expiry")):
+        breach = "the datacenter token policy requires an expiration date"
+    elif longest and token.expire > now + longest:
+        breach = f"the expiration date exceeds the maximum token lifetime of {longest} seconds"
+    elif policy.get("require-privilege-separation") and not token.privsep:
+        breach = "the datacenter token policy requires privilege separation"
+    else:
+        return
+    raise Refusal(500, f"generating token failed: {breach}")
 
 
 def change_token(api: Api, call: Call) -> Any:

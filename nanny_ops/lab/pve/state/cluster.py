@@ -71,6 +71,11 @@ class Cluster:
     ha_rules: dict[str, HaRule] = field(default_factory=dict)
     #: The options of the HA scheduler, such as ``ha-auto-rebalance``.
     crs: dict[str, str] = field(default_factory=dict)
+    #: The options ``next-id`` and ``token-policy`` of the datacenter, as 9.3 has them.
+    next_id: dict[str, int] = field(default_factory=dict)
+    token_policy: dict[str, int] = field(default_factory=dict)
+    #: The IDs that a guest has ever had.
+    used_vmids: set[int] = field(default_factory=set)
     #: Tags that only who may modify the whole cluster may add or remove.
     registered_tags: set[str] = field(default_factory=set)
     ceph: Ceph | None = None
@@ -91,6 +96,11 @@ class Cluster:
     def standalone(self) -> bool:
         """Return whether this is one node outside a cluster."""
         return len(self.nodes) == 1 and not self.created
+
+    @property
+    def offered_vmids(self) -> range:
+        """Return the range of ``next-id``."""
+        return range(self.next_id.get("lower", 100), self.next_id.get("upper", 1_000_000))
 
     def pool_of(self) -> dict[int, str]:
         """Return guest id -> pool for the guests that are in one."""
@@ -116,6 +126,7 @@ class Cluster:
             if taken := self.guests.get(guest.vmid):
                 raise Refusal(500, f"{WORD[taken.kind]} {guest.vmid} already exists on node '{taken.node}'")
             self.guests[guest.vmid] = guest
+            self.used_vmids.add(guest.vmid)
             self._write(guest)
 
     def update(self, vmid: int, **settings: str | int | None) -> None:

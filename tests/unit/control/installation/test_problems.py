@@ -8,7 +8,7 @@ import pytest
 
 from nanny_ops.cli.operator.server.certificate import CertificateDirectory
 from nanny_ops.control.admin import backup
-from nanny_ops.control.agents.store import agent_store, metrics_store
+from nanny_ops.control.agents.store import agent_store, metrics_store, policy_store
 from nanny_ops.control.installation.checks import certificates, control_plane
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
@@ -243,3 +243,17 @@ def test_a_certificate_is_a_problem_until_its_successor_is_served(home: Forgotte
     folder.renew([], home.now + timedelta(days=3500))
     certificates.served_chain.cache_clear()
     assert after(3500) == ""
+
+
+def test_proxmox_token_is_announced_two_weeks_before_it_expires(home: Forgotten) -> None:
+    def report(days: int) -> None:
+        token = {"state": "known", "privileges": {}, "expires": int((home.now + timedelta(days=days)).timestamp())}
+        (team_id,) = TEAM
+        row = {"agent_id": home.ids["pve1"], "team_id": team_id, "body": {"job_token": token}, "at": home.now}
+        home.database.write_now(lambda tx: policy_store.put(tx, row))
+
+    report(13)
+    assert "proxmox_token_expires" in home.later(minutes=1)
+    assert "nanny-ops join" in home.problems()["proxmox_token_expires"].advice
+    report(15)
+    assert "proxmox_token_expires" not in home.problems()

@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from nanny_ops.lab.pve.state.identity import uid_in
 from nanny_ops.lab.pve.state.storage import Storage
 from tests.unit.lab.pve.pretended import Asking, asking
 
@@ -86,3 +87,16 @@ def test_a_restore_overwrites_only_a_stopped_guest_by_force_and_from_an_existing
     assert asked.refusal("POST", f"{call}&vmid=101&force=1") == (500, "can't overwrite running container")
     assert asked.task(f"{call}.zst&vmid=103&force=1").endswith("does not exist")
     assert CONTAINER in asked.api.cluster.guests
+
+
+def test_restore_on_9_3_keeps_the_uid_unless_it_is_unique_or_the_original_exists() -> None:
+    asked = asking("9.3")
+    restore, guests = restore_of(asked, CONTAINER), asked.api.cluster.guests
+    uid = uid_in(guests[CONTAINER].conf)
+    assert re.fullmatch("[a-z2-7]{20}", uid)
+    assert asked.task(f"{restore}&vmid={CONTAINER}&force=1") == asked.task(f"{restore}&vmid=400") == "OK"
+    assert uid_in(guests[CONTAINER].conf) == uid
+    assert "belongs to another guest" in asked.task(f"{restore}&vmid=400&force=1")
+    asked.api.cluster.destroy(CONTAINER)
+    assert asked.task(f"{restore}&vmid=401&unique=1") == asked.task(f"{restore}&vmid=402") == "OK"
+    assert [vmid for vmid in guests if uid_in(guests[vmid].conf) == uid] == [402]

@@ -8,6 +8,7 @@ import pytest
 
 from nanny_ops.errors import ProxmoxForbidden
 from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.job import Replication
 from nanny_ops.lab.pve.state.storage import Storage
 from nanny_ops.machine.interface.plan import Plan
@@ -265,3 +266,18 @@ def test_a_node_has_one_clone_at_a_time(tmp_path: Path) -> None:
     node = RehearsalNode(tmp_path)
     with Node(pending_clone.folder_of(node.jobs), node.root, node.root).alone("turn", lambda: None):
         assert_refused(node, node.run(), "Other rehearsals on this node have taken 4 hours")
+
+
+def test_clone_gets_an_enforced_id_even_if_another_node_takes_the_first(tmp_path: Path) -> None:
+    node = RehearsalNode(tmp_path)
+    node.state.next_id = {"lower": 500, "upper": 600, "unique": 1, "enforce": 1}
+    node.state.used_vmids.add(500)
+
+    def take_it(moment: str) -> None:
+        if moment.endswith("/clone") and 501 not in node.state.guests:
+            node.state.create(draft(501, "lxc", "pve2", "other"))
+
+    node.at_moment = take_it
+    assert rehearsal_of(node.run()).result == "passed"
+    assert {vmid for vmid, _conf in node.disks.starts} == {VMID, 502}
+    assert node.leftovers() == [node.state.guests[501]]

@@ -16,9 +16,12 @@ from nanny_ops.errors import MachineError
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Caller, Grant
+from nanny_ops.machine.dispatch.perform import perform
+from nanny_ops.machine.interface.verbs import ProxmoxAccess, ReadPrivileges
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.trust import policy
 from nanny_ops.protocol.agents.join import JoinProgress
+from nanny_ops.protocol.agents.policy import JobToken
 
 pytestmark = pytest.mark.process
 NOTHING = Present({}, {}, set())
@@ -26,7 +29,7 @@ NOTHING = Present({}, {}, set())
 
 @pytest.fixture
 def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Lab]:
-    with Lab(LabPlan(nodes=2, guests=2, real=0, version="9.2"), tmp_path / "lab") as made:
+    with Lab(LabPlan(nodes=2, guests=2, real=0, version="9.3"), tmp_path / "lab") as made:
         monkeypatch.setenv("PATH", f"{made.nodes[0].bin_dir}:{os.environ['PATH']}")
         yield made
 
@@ -87,6 +90,27 @@ def test_a_join_with_rehearsals_allows_destroying_only_the_guests_of_one_pool(
     }
     removals = [one.text for one in access.plan_removal(access.read_present(Pvesh()), "pve1")]
     assert {"Delete the role NannyOpsClone", "Delete the role NannyOpsCloneSource"} <= set(removals)
+
+
+def test_tokens_obey_the_token_policy_and_are_renewed_before_they_expire(lab: Lab, tmp_path: Path) -> None:
+    day, worker = 86_400, f"{WORKER}!node-pve1"
+    lab.cluster.token_policy = {"max-lifetime": 90 * day, "require-privilege-separation": 1}
+    step.make(plan("9.3", tmp_path), "")
+    step.make(list(access.plan_rehearsals(access.read_present(Pvesh()), Pvesh())), "")
+    assert {"VM.Audit", "VM.Snapshot", "VM.Clone"} <= lab.access.privileges(worker, "/vms/101")
+    soon = lab.access.tokens[worker].expire = int(lab.now()) + 10 * day
+    reader = ProxmoxAccess(
+        url=lab.nodes[0].url, token=(tmp_path / READER).read_text().strip(), ca_file=str(lab.ca_file)
+    )
+    reported = perform(ReadPrivileges(access=reader, token_id=worker), jobs_dir=tmp_path)
+    assert isinstance(reported, JobToken)
+    assert reported.expires == soon
+    (renewal,) = plan("9.3", tmp_path)
+    step.make([renewal], "")
+    assert lab.access.tokens[worker].expire > lab.now() + 89 * day
+    assert "VM.Clone" in lab.access.privileges(worker, "/vms/101")
+    step.make(list(access.plan_end_of_rehearsals(access.read_present(Pvesh()), Pvesh())), "")
+    assert not {"NannyOpsClone", "NannyOpsCloneSource"} & lab.access.custom.keys()
 
 
 def test_release_8_has_one_privilege_for_guest_agents() -> None:

@@ -31,6 +31,8 @@ ON_NODES = "updates"
 DAY = 86400
 #: Allowed clock skew in seconds.
 SLACK = 3600
+#: The lifetime of a token if the datacenter demands an expiry and sets no limit.
+USUAL_DAYS = 365
 
 #: ``roles`` maps names to privileges; ``grants`` are rows (path, role, propagate) for the user and for its token.
 DesiredAccess = namedtuple("DesiredAccess", ["user", "token", "roles", "grants", "comment"])
@@ -87,6 +89,21 @@ def plan_pool(pools):
         return []
     given = {"poolid": CLONE_POOL, "comment": "nanny-ops; only for the clones of rehearsals"}
     return [Step(["make the pool %s" % CLONE_POOL], "post", "pools", given)]
+
+
+def within_policy(lifetime, policy, current):
+    """Return the lifetime that the option ``token-policy`` allows; an older token without an expiry keeps that."""
+    is_endless = current.token is not None and not int(current.token.get("expire") or 0)
+    if is_endless and not lifetime.days and not lifetime.rotate:
+        return lifetime
+    longest = int(policy.get("max-lifetime") or 0)
+    if longest:
+        allowed = max(longest - SLACK, longest / 2) / DAY  # our clock may be ahead
+        if not 0 < lifetime.days <= allowed:
+            return lifetime._replace(days=allowed, renew_days=min(lifetime.renew_days, allowed / 2))
+    if not lifetime.days and int(policy.get("require-expiry") or 0):
+        return lifetime._replace(days=USUAL_DAYS)
+    return lifetime
 
 
 def plan_present(want, current, lifetime, now):
@@ -233,7 +250,7 @@ def _has_wrong_expiry(current, lifetime, now):
 
 
 def _expire(lifetime, now):
-    return int(now) + lifetime.days * DAY if lifetime.days else 0
+    return int(now + lifetime.days * DAY) if lifetime.days else 0
 
 
 def _grants(want, current):

@@ -108,7 +108,8 @@ options:
     elements: str
     default: [/storage]
   token_days:
-    description: Lifetime of a new token in days; 0 means no expiry.
+    description: Lifetime of a new token in days; 0 means no expiry. The datacenter's token policy may shorten it;
+      the task must then run again before the token expires.
     type: int
     default: 0
   renew_days:
@@ -236,6 +237,8 @@ def work(options, api, now, check_mode):
     current = api.read_access(want.user, want.token, pve_access.role_names(options["role"]))
     lifetime = pve_access.Lifetime(options["token_days"], options["renew_days"], options["rotate"])
     if options["state"] == "present":
+        policy = api.ask("get", "cluster/options").get("token-policy") or {}
+        lifetime = pve_access.within_policy(lifetime, policy, current)
         steps = pve_access.plan_pool(api.ask("get", "pools")) if "rehearsals" in options["may"] else []
         steps += pve_access.plan_present(want, current, lifetime, now)
         after = pve_access.diff_after(want, current, steps, lifetime, now)
