@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import urlsplit
 
 import httpx
 import pytest
@@ -151,11 +152,13 @@ def prepare(case: Any, known: Known, *, real: bool) -> None:
 
 
 def pinned(value: Any, url: str, name: str = "") -> Any:
-    """Replace the text of each URL field: the server fetches calendars and posts to notification targets."""
+    """Replace each URL and mail server: the control plane fetches calendars and sends to notification targets."""
     if isinstance(value, dict):
         return {key: pinned(item, url, str(key)) for key, item in value.items()}
     if isinstance(value, list):
         return [pinned(item, url, name) for item in value]
+    if name == "server" and isinstance(value, str):
+        return urlsplit(url).netloc
     return url if value and isinstance(value, str) and name.endswith(("url", "urls", "uri")) else value
 
 
