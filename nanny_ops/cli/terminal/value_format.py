@@ -24,6 +24,8 @@ def written(value: Any, key: str = "") -> str:
         return "yes" if value else "no"
     if isinstance(value, int | float) and key in BY_KEY:
         return BY_KEY[key](value)
+    if isinstance(value, int) and key.endswith("_at"):
+        return _instant(value)
     if isinstance(value, Mapping):
         pairs = ((label(name), written(item, name).strip()) for name, item in value.items())
         return ", ".join(f"{name} {text}" for name, text in pairs if text)
@@ -80,6 +82,8 @@ BY_KEY: dict[str, Callable[[float], str]] = {
         ("size", "used", "total", "allocated", "free", "available", "mem", "maxmem", "disk", "maxdisk"), size
     ),
     **dict.fromkeys(("memory_mb", "swap_mb"), _mebibytes),
-    **dict.fromkeys(("at", "expires", "last_sync", "next_sync", "time", "starttime", "endtime"), _instant),
+    **dict.fromkeys(
+        ("at", "expires", "last_sync", "next_sync", "next_run", "time", "ctime", "starttime", "endtime"), _instant
+    ),
     **dict.fromkeys(("uptime", "timeout_seconds", "freshness_seconds", "age_seconds"), format_duration),
 }

@@ -9,7 +9,18 @@ from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.protocol.text.units import percent, release, share, size
 
 #: Fields that have their own section, or that another field shows in readable form.
-SEPARATE_FIELDS = ("known", "reported", "usage", "trouble", "freshness_seconds", "online", "cluster", "agent_id")
+SEPARATE_FIELDS = (
+    "condition",
+    "story",
+    "known",
+    "reported",
+    "usage",
+    "trouble",
+    "freshness_seconds",
+    "online",
+    "cluster",
+    "agent_id",
+)
 #: Display names of fields.
 FIELD_LABELS = {"cluster_name": "cluster", "agent_hostname": "reported by", "state_since": "since", "upkeep": "updates"}
 #: Timestamps that are shown as ages.

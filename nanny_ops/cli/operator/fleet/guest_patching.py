@@ -1,10 +1,11 @@
-"""What ``guest show`` says of a guest's patches: its exclusion, its applications, what is held, and its last patch."""
+"""What ``guest show`` says of a guest's patches: its condition, exclusion, applications, holds and last patch."""
 
 from collections.abc import Mapping
 from typing import Any
 
 import msgspec
 
+from nanny_ops.cli.operator.fleet import condition
 from nanny_ops.cli.operator.support.name_lookup import ALL
 from nanny_ops.cli.terminal.table import age
 from nanny_ops.cli.terminal.value_format import in_words
@@ -21,4 +22,4 @@ def fields(client: Client, guest: Mapping[str, Any]) -> dict[str, Any]:
         last = patches[0]
         state = in_words(last.outcome or last.status)
         found["last patch"] = f"{state}, {age(last.created_at)}; see 'nanny-ops patch show {guest['vmid']}'"
-    return found
+    return condition.fields(guest) | found

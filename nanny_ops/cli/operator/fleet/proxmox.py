@@ -7,7 +7,7 @@ from typing import Annotated, Any, get_args
 
 import typer
 
-from nanny_ops.cli.operator.fleet import guest_exclusion, guest_patching
+from nanny_ops.cli.operator.fleet import condition, guest_exclusion, guest_patching
 from nanny_ops.cli.operator.fleet.detail import show_detail
 from nanny_ops.cli.operator.fleet.updates import waiting
 from nanny_ops.cli.operator.support.choice import choice
@@ -85,6 +85,7 @@ GUESTS: dict[str, Column] = {
     "tags": "tags",
     "missing data": "not_known",
     "deleted": ("gone_at", age),
+    "condition": "condition",
 }
 STORAGES: dict[str, Column] = {
     "storage": "name",
@@ -273,8 +274,9 @@ def show_task(
 
 
 def _with_status(row: Mapping[str, Any]) -> dict[str, Any]:
-    """Call a template a template; Proxmox VE reports it as a stopped guest."""
-    return {**row, "status": "template"} if row.get("template") else dict(row)
+    """Format the condition, and call a template a template; Proxmox VE reports it as a stopped guest."""
+    shown = {**row, "condition": condition.cell(row)}
+    return {**shown, "status": "template"} if row.get("template") else shown
 
 
 def _list(

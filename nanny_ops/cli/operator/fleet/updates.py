@@ -6,6 +6,7 @@ from typing import Annotated, Any, get_args
 import msgspec
 import typer
 
+from nanny_ops.cli.operator.fleet import condition
 from nanny_ops.cli.operator.support.choice import choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
@@ -19,6 +20,7 @@ from nanny_ops.cli.terminal.table import (
     age,
     flag,
     is_piped,
+    is_wide,
     is_window,
     print_lines,
     show,
@@ -45,8 +47,9 @@ COLUMNS: dict[str, Column] = {
     "checked": ("looked_at", age),
     "note": Note("why"),
 }
+CONDITION: dict[str, Column] = {"condition": Extra("condition_cell")}
 PIPED = {heading: column for heading, column in COLUMNS.items() if heading != "application"}
-PIPED |= {"state": "state", "application": "application", "left alone": "kept_by"}
+PIPED |= {"state": "state", "application": "application", "left alone": "kept_by", **CONDITION}
 
 
 @app.callback()
@@ -73,10 +76,12 @@ def list_updates(
     if as_json or is_piped():
         show(found if as_json else [_row(row) for row in found], PIPED, as_json=as_json)
         return
-    columns = dict(COLUMNS)
+    columns = COLUMNS | CONDITION
     if not any(row.get("applications") for row in found):
         del columns["application"]
     rows = [_row(row) for row in found if _has_known_updates(row)]
+    if not is_wide():
+        rows = [row | {"why": f"{condition.note(row)} {row['why']}".strip()} for row in rows]
     left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))
     if rows or not left_alone:
         show(rows, columns, as_json=False)
@@ -127,4 +132,5 @@ def _row(record: dict[str, Any]) -> dict[str, Any]:
     text = f"{until} (ended)" if record["support"] == "ended" else until or record["support"]
     applications = msgspec.convert(record.get("applications", []), list[ApplicationStatus])
     counts["application"] = ", ".join(item.describe() for item in applications)
+    counts["condition_cell"] = condition.cell(record)
     return {**record, "restart": _restart(record), "who": label, "until": text, **counts}

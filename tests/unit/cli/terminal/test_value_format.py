@@ -18,6 +18,7 @@ from nanny_ops.cli.terminal.value_format import join_first, label, written
         (273_600, "uptime", "3 d 4 h"),
         (0, "uptime", "0 s"),
         (1_797_620_400, "last_sync", "2026-12-18 19:00 UTC"),
+        ({"created_at": 0, "rolled_back_at": 1_797_620_400}, "tasks", "rolled back 2026-12-18 19:00 UTC"),
         ("2026-12-18T19:04:34.807Z", "", "2026-12-18 19:04:34 UTC"),
         ({"name": "sda", "size": 1024, "wearout": None}, "", "name sda, size 1 KiB"),
         ([{"name": "a"}, {"name": "b"}], "", "name a; name b"),

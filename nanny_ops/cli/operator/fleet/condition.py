@@ -1,0 +1,47 @@
+"""The condition and the story in a row of a guest or a host; a control plane before 0.7.0 sends neither."""
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from nanny_ops.cli.terminal.table import is_piped, is_wide
+from nanny_ops.cli.terminal.value_format import written
+
+if TYPE_CHECKING:
+    from nanny_ops.protocol.condition import Condition, Story
+
+
+def cell(row: Mapping[str, Any]) -> str:
+    """Format the condition for a list; on a terminal only one that needs attention, so that it stands out."""
+    if row.get("condition") and (is_piped() or is_wide()):
+        return str(row["condition"]["state"])
+    if not row.get("story"):
+        return ""
+    condition, _ = _read(row)
+    return condition.words if condition.needs_attention else ""
+
+
+def note(row: Mapping[str, Any]) -> str:
+    """Return a sentence on a target that needs attention; empty for any other."""
+    if not row.get("story"):
+        return ""
+    condition, story = _read(row)
+    return f"{condition.words.capitalize()}: {story.gist()}" if condition.needs_attention else ""
+
+
+def fields(row: Mapping[str, Any]) -> dict[str, str]:
+    """Return the condition and the whole story for a detail view."""
+    if not row.get("condition"):
+        return {}
+    condition, story = _read(row)
+    since = f" since {written(condition.since)}" if condition.since else ""
+    return {"condition": condition.words + since, "failure": "\n".join(story.facts()), "next step": story.next_step}
+
+
+def _read(row: Mapping[str, Any]) -> tuple["Condition", "Story"]:
+    from nanny_ops.protocol.condition import Condition, Story  # a list of sound guests loads no records of patches
+
+    # The state is not validated, since a later control plane may have further ones.
+    condition = Condition(state=row["condition"]["state"], since=row["condition"]["since"])
+    return condition, msgspec.convert(row["story"] or {}, Story)
