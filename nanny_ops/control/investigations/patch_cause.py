@@ -1,0 +1,51 @@
+"""Add the story of a failed patch to a diagnosis: the rules cannot tell a service that it broke from a stopped one."""
+
+from dataclasses import replace
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.investigations import trigger
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import story
+from nanny_ops.protocol.condition import Condition, Story
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
+from nanny_ops.protocol.logic.opinion import statement
+from nanny_ops.protocol.logic.timeline import plan_of, with_timeline
+
+RULE = "failed-patch"
+
+
+def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
+    """Return a diagnosis whose first cause is the story of a target that needs repair; of other trouble it is a lead.
+
+    Automatic investigations get neither, since their message would repeat that of the patch.
+    """
+    if order.created_by in {trigger.SCHEDULE, trigger.FAILED_PATCH}:
+        return diagnosis
+    target = story.at(tx, order.team_id, status_update.place(tx, order))
+    if target.story is None or not target.condition.needs_attention:
+        return diagnosis
+    cause = _cause(target.condition, target.story)
+    if target.condition.state != "needs_repair":
+        return replace(diagnosis, leads=[replace(cause, confidence="Low"), *diagnosis.leads])
+    others, plan = statement(diagnosis), target.story.next_step
+    if diagnosis.causes:
+        others, plan = f"Also: {diagnosis.root_cause}", f"{plan}\n{plan_of(diagnosis)}"
+    diagnosis = replace(
+        diagnosis,
+        root_cause=f"{cause.title} {others}".strip(),
+        resolution_plan=plan,
+        confidence=cause.confidence,
+        causes=[cause, *diagnosis.causes],
+    )
+    return with_timeline(diagnosis, [])
+
+
+def _cause(condition: Condition, failure: Story) -> Cause:
+    return Cause(
+        rule=RULE,
+        title=f"{condition.words.capitalize()} after a patch: {failure.gist()} {failure.cause}".strip(),
+        confidence="Medium",  # somebody may have repaired it since its last check
+        evidence=failure.facts(),
+        plan=[PlanStep(text=failure.next_step)],
+    )

@@ -1,0 +1,29 @@
+"""The story of a failed patch beside the findings of the rules."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.investigations import patch_cause, trigger
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis
+from tests.fakes.simulated_fleet import TEAM
+from tests.fakes.troubled_fleet import TroubledFleet
+
+FULL = Cause(rule="disk-full", title="The disk is full.", confidence="High")
+OF_RULES = Diagnosis(root_cause=FULL.title, resolution_plan="Enlarge it.", confidence="High", causes=[FULL])
+
+
+def test_the_story_keeps_other_causes_and_is_only_for_those_who_ask(database: Database, now: datetime) -> None:
+    sim = TroubledFleet(database, now, "shop")
+    sim.leave("shop", "needs_repair")
+    (order,), _ = database.read_now(lambda tx: order_store.page(tx, None, [TEAM], 1, 0))  # any order of that guest
+
+    def answer(author: str) -> Diagnosis:
+        return database.read_now(lambda tx: patch_cause.with_story(tx, replace(order, created_by=author), OF_RULES))
+
+    asked = answer("user-1")
+    assert [cause.rule for cause in asked.causes] == [patch_cause.RULE, FULL.rule]
+    assert asked.root_cause.endswith("Also: The disk is full.")
+    assert asked.resolution_plan.endswith("\nEnlarge it.")
+    assert answer(trigger.SCHEDULE) == answer(trigger.FAILED_PATCH) == OF_RULES
