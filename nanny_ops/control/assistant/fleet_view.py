@@ -24,6 +24,7 @@ from nanny_ops.control.fleet.rollup import day_number
 from nanny_ops.control.fleet.store import proxmox_store, selection_store, storage_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.usage_summary import DaySummary
+from nanny_ops.control.patching.failure import story
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NotFound, ValidationFailed
@@ -75,6 +76,11 @@ class Target:
     def order_target(self) -> str:
         """Return its name as the target of an order."""
         return "host" if self.vmid is None else f"{self.kind}:{self.vmid}"
+
+    @property
+    def patch_id(self) -> str:
+        """Return the id under which its patch status and its condition are kept; for a host, that of its agent."""
+        return self.agent.id if self.kind == "host" and self.agent else self.id
 
     def row(self, **values: Any) -> dict[str, Any]:
         """Return a result row that begins with its identifying fields."""
@@ -130,8 +136,11 @@ class FleetView:
         """Return the patch status of guests, and of hosts with an agent."""
         unknown = {target.id for target in self.targets if target.status == "unknown"}
         found = patch_status.assess(self.tx, list(self.agents.values()), self._guest_rows, unknown, self.now)
-        keys = {item: item.agent.id if item.kind == "host" and item.agent else item.id for item in self.targets}
-        return {target: found[key] for target, key in keys.items() if key in found}
+        return {target: found[target.patch_id] for target in self.targets if target.patch_id in found}
+
+    def story_of(self, target: Target) -> story.TargetStory:
+        """Return the condition and the story of a host or guest."""
+        return self._stories.get(target.patch_id, story.SOUND)
 
     @cached_property
     def package_names(self) -> set[str]:
@@ -179,6 +188,10 @@ class FleetView:
                         summary = packed or usage_summary.summarize(series.unpack(body))
                         found[by_key[key]][day] = usage_summary.unpack(summary)
         return found
+
+    @cached_property
+    def _stories(self) -> dict[str, story.TargetStory]:
+        return story.by_id(self.tx, self.person.teams)
 
     @cached_property
     def _guest_rows(self) -> list[proxmox_store.Guest]:

@@ -24,6 +24,7 @@ from nanny_ops.control.assistant.tool import (
     refs,
     tally,
 )
+from nanny_ops.control.assistant.tools.conditions import name_troubled
 from nanny_ops.protocol.assistant import ToolResult
 
 Column = Literal["size", "addresses", "system", "tags", "pool", "network", "disks"]
@@ -100,6 +101,8 @@ def inventory_search(view: FleetView, args: Search) -> ToolResult:
     elif args.columns == ["system"]:
         systems = Counter(row["system"] for row in rows).most_common()
         summary += f" Systems: {join_first([f'{name} on {number}' for name, number in systems])}."
+    if troubled := name_troubled(view, among):
+        summary += f" {troubled}"
     sources = sorted({GUESTS if target.vmid else NODES for target in among})
     figures = {"matching": len(found)}
     return ToolResult(summary=summary, rows=rows, figures=figures, subjects=refs(found), sources=sources)
@@ -123,6 +126,8 @@ def _has_agent(guest: Target) -> bool:
 
 def _row(view: FleetView, target: Target, args: Search) -> dict[str, Any]:
     row = target.row(kind=target.kind, status=target.status)
+    if (own := view.story_of(target)).story:
+        row |= {"condition": own.condition.state, "failure": own.story.gist()}
     if "size" in args.columns:
         row |= {"cores": target.cores or None, "memory_gib": round(target.memory, 2) or None}
     if "addresses" in args.columns:

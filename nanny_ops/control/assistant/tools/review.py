@@ -1,11 +1,11 @@
 """Reviews that combine other tools: the health of the fleet, and policies that it lacks."""
 
-from collections.abc import Callable
-from typing import Any, get_type_hints
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple, get_type_hints
 
 from pydantic import Field
 
-from nanny_ops.control.agents.store import duplicate_store
+from nanny_ops.control.assistant import overview_items
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.store import assistant_store
 from nanny_ops.control.assistant.target_filter import Days, Filter, Names
@@ -21,13 +21,11 @@ from nanny_ops.control.assistant.tool import (
     percent,
     refs,
 )
-from nanny_ops.control.assistant.tools import activity, availability, backups, nodes, updates
+from nanny_ops.control.assistant.tools import activity, availability, backups, nodes
 from nanny_ops.control.assistant.tools import capacity as capacity_tools
 from nanny_ops.control.assistant.tools import inventory as inventory_tools
 from nanny_ops.control.assistant.tools.activity import went_well
 from nanny_ops.control.fleet.rollup import DAY
-from nanny_ops.control.maintenance import store as maintenance_store
-from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.assistant import Recommendation, ToolResult
 
@@ -35,21 +33,15 @@ from nanny_ops.protocol.assistant import Recommendation, ToolResult
 HIGH_LOAD = 90
 Checks = dict[str, Callable[[FleetView, Any], ToolResult]]
 HOST_CHECKS: Checks = {
-    "quorum": availability.quorum_check,
-    "agents": nodes.agent_status,
     "ceph": availability.ceph_health,
     "disks": nodes.disk_health,
-    "storage": capacity_tools.storage_pools,
     "services": nodes.service_status,
+    "storage": capacity_tools.storage_pools,
     "certificates": nodes.cert_expiry,
 }
-CHECKS: Checks = {
-    "tasks": activity.failed_tasks,
-    "security updates": updates.security_updates,
-    "reboots": updates.reboot_required,
-    "backups": backups.backup_coverage,
-    "replication": backups.replication_status,
-}
+CHECKS: Checks = {"replication": backups.replication_status, "backups": backups.backup_coverage}
+#: The overview has the findings of these checks, but does not say where their data is missing.
+ON_OVERVIEW = frozenset({"storage", "certificates", "backups"})
 #: What each rule finds, what to do, and the policy as settings.
 POLICIES: dict[str, tuple[str, str, dict[str, Any]]] = {
     "patch_schedule": (
@@ -71,31 +63,26 @@ class PolicyScope(Filter):
     production_tags: Names = Field(default=["prod", "production"])
 
 
+class _Finding(NamedTuple):
+    check: str
+    text: str
+    targets: list[Target]
+
+
 def fleet_health(view: FleetView, args: Filter) -> ToolResult:
-    """Report what needs attention: halted work, nodes, quorum, load, storage, disks, tasks, updates and backups."""
+    """Report what needs attention: broken guests and all else on the overview, load, disks, Ceph and replication."""
     targets = args.machines(view)
-    duplicates = duplicate_store.get_many(view.tx, {item.agent.id for item in targets if item.agent}, view.now)
-    states = {
-        "no orders, since the agent is a duplicate": [
-            item for item in targets if item.agent and item.agent.id in duplicates
-        ],
-        "not online": [item for item in targets if item.status in {"offline", "unknown"}],
-        "not running, although set to start at boot": [
-            item for item in targets if item.body.get("onboot") and item.status not in {"running", "unknown"}
-        ],
-        "HA error": [item for item in targets if item.body.get("ha_state") in availability.HA_ERROR_STATES],
-        f"CPU, memory or disk at {HIGH_LOAD}% or more": [item for item in targets if _is_loaded(item)],
-    }
-    rows = [{"check": "state", "finding": f"{listed(found)}: {state}."} for state, found in states.items() if found]
-    subjects, unknown, sources = [item.ref for found in states.values() for item in found], [], [NODES, GUESTS]
-    if halted := _halted(view, targets if len(targets) < len(view.targets) else None):
-        rows, sources = [*halted, *rows], [*sources, "/api/orders"]
+    is_whole = {item for item in view.targets if item.status != "template"} <= set(targets)
+    findings = [*_of_overview(view, None if is_whole else targets), *_of_states(targets)]
+    rows = [{"check": finding.check, "finding": finding.text} for finding in findings]
+    subjects = [target.ref for finding in findings for target in finding.targets]
+    unknown, sources = [], [NODES, GUESTS, "/api/overview"]
     for name, check in (CHECKS if all(item.vmid for item in targets) else HOST_CHECKS | CHECKS).items():
         try:
             result = check(view, get_type_hints(check)["args"](**args.model_dump()))
         except NotFound:  # the selection has no node, or no guest
             continue
-        if result.figures.get("matching"):
+        if result.figures.get("matching") and name not in ON_OVERVIEW:
             names = f" ({join_first(result.subjects, 3)})" if len(result.subjects) > MAX_NAMED else ""
             rows.append({"check": name, "finding": f"{result.summary.partition('. ')[0].rstrip('.')}{names}."})
             subjects += result.subjects
@@ -139,19 +126,28 @@ def policy_proposer(view: FleetView, args: PolicyScope) -> ToolResult:
     return ToolResult(summary=summary, recommendations=advice, subjects=subjects, sources=[GUESTS, UPKEEP])
 
 
-def _halted(view: FleetView, targets: list[Target] | None) -> list[dict[str, str]]:
-    """Return the maintenance runs and rollouts that need attention; for a selection, the runs of its nodes."""
-    nodes, rows = {item.node for item in targets or ()}, []
-    for order in (order for team in view.person.teams for order in maintenance_store.open_of_team(view.tx, team)):
-        progress = maintenance_store.progress_of(order)
-        names = [node.name for node in progress.nodes]
-        if progress.state in ("halted", "paused") and (targets is None or nodes.intersection(names)):
-            finding = f"The maintenance of {join_first(names, 3)} is {progress.state}. {order.reason}"
-            rows.append({"check": "maintenance", "finding": f"{finding} See 'nanny-ops node patch show {order.id}'."})
-    for item in rollout_view.page(view.tx, view.person, MAX_NAMED, 0, state="halted")[0] if targets is None else ():
-        finding = f"The rollout {item.name or item.id} is halted. {item.reason}"
-        rows.append({"check": "rollout", "finding": f"{finding} See 'nanny-ops rollout show {item.id}'."})
-    return rows
+def _of_overview(view: FleetView, selected: list[Target] | None) -> Iterator[_Finding]:
+    """Yield the items of the overview, with the names behind their links."""
+    by_id = {key: target for target in view.targets for key in (target.id, target.patch_id)}
+    for item in overview_items.find(view, selected):
+        about = [by_id[key] for key in item.about if key in by_id]
+        title, detail = item.title, f"{item.detail or ''} {item.advice}"
+        if about and not any(target.name in title + detail for target in about):
+            title += f": {listed(about)}"
+        yield _Finding(item.topic, f"{title}. {detail.strip()}".strip(), about)
+
+
+def _of_states(targets: list[Target]) -> Iterator[_Finding]:
+    states = {
+        "not running, although set to start at boot": [
+            item for item in targets if item.body.get("onboot") and item.status not in {"running", "unknown"}
+        ],
+        "HA error": [item for item in targets if item.body.get("ha_state") in availability.HA_ERROR_STATES],
+        f"CPU, memory or disk at {HIGH_LOAD}% or more": [item for item in targets if _is_loaded(item)],
+    }
+    for state, found in states.items():
+        if found:
+            yield _Finding("state", f"{listed(found)}: {state}.", found)
 
 
 def _is_loaded(target: Target) -> bool:
