@@ -23,7 +23,7 @@ class TroubledFleet(PackagedFleet):
 
     def __init__(self, database: Database, now: datetime, *names: str) -> None:
         super().__init__(database, now, {name: [f"{name}-app", "libssl"] for name in names})
-        self._state = "works"
+        self.next_state = "works"
 
     @classmethod
     def behind(cls, client: TestClient, now: datetime, *names: str) -> Self:
@@ -36,11 +36,11 @@ class TroubledFleet(PackagedFleet):
 
     def leave(self, name: str, state: str) -> None:
         """Let bad versions leave a guest in a condition: it ``works`` after a rollback, and else keeps its snapshot."""
-        self._state, self.guests[name].discards = state, 90
+        self.next_state, self.guests[name].discards = state, 90
         for _ in range(MAX_FAILURES + 1 if state == "given_up" else 1):
             self.publish(f"{name}-app", breaks=() if state == "unknown" else (name,))
             self.order(name)
-        self._state = "works"
+        self.next_state = "works"
 
     def order(self, name: str) -> None:
         """Check a guest and patch it, within minutes, since the token of a test's client lasts an hour."""
@@ -54,10 +54,10 @@ class TroubledFleet(PackagedFleet):
     def _install(
         self, job: Job, guest: Guest, new: dict[str, int], outcome: str, found: PatchReport
     ) -> tuple[str, PatchReport]:
-        guest.has_snapshots = self._state != "needs_repair"  # so it is not rolled back
+        guest.has_snapshots = self.next_state != "needs_repair"  # so it is not rolled back
         outcome, found = super()._install(job, guest, new, outcome, found)
         found = replace(found, protection=replace(found.protection, kind="snapshot"))
-        if self._state == "unknown":
+        if self.next_state == "unknown":
             watch = Watch(result="unknown", reason="The guest did not answer.")
             return outcome, replace(found, watch=watch, probes=[])
         if found.suspects:

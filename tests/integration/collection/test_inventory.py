@@ -9,7 +9,7 @@ from typing import Any
 import httpx
 import pytest
 
-from tests.integration.collection.conftest import PATIENCE, Ansible
+from tests.integration.collection.conftest import PATIENCE, Ansible, task
 from tests.integration.control.conftest import Agent, Server, enrol_by
 from tests.integration.control.guide import CLUSTER, LXC, NODE
 from tests.support.processes import TIME_LIMIT
@@ -95,6 +95,7 @@ def test_a_thousand_guests_are_one_request(ansible: Ansible, fleet: Agent, tmp_p
     )
     assert len(found["nanny_tag_web"]["hosts"]) == 500
     assert len(found["even"]["hosts"]) == 499
+    assert len(found["nanny_condition_works"]["hosts"]) == GUESTS - 1
     assert len(found["_lxc"]["hosts"]) == GUESTS - 1
     before = asked(ansible)
     assert len(listed(ansible, file)["_meta"]["hostvars"]) == GUESTS - 1
@@ -170,3 +171,11 @@ def test_a_relative_ca_file_is_beside_the_inventory(ansible: Ansible, fleet: Age
     assert found == {"url": ansible.url, "ca_file": str(tmp_path / "ca.pem"), "validate_certs": True}
     missing = ansible.program("ansible-inventory", "-i", str(file), "--list", NANNY_OPS_URL="https://127.0.0.1:9")
     assert f"There is no file {tmp_path / 'ca.pem'}" in " ".join(missing.stderr.split())
+
+
+@pytest.mark.usefixtures("fleet")
+def test_guest_info_has_the_condition_and_refuses_an_unknown_name(ansible: Ansible) -> None:
+    run = ansible.play([task("one", "guest_info", guest="1001"), task("wrong", "guest_info", guest="wbe1001")])
+    (guest,) = run["one"].result["guests"]
+    assert (guest["name"], guest["condition"]["state"]) == ("web1001", "works")
+    assert "no guest 'wbe1001'" in run["wrong"].result["msg"]
