@@ -21,6 +21,7 @@
       lock_timeout_seconds: "{{ patch_lock_timeout_seconds | default(omit) }}"
       timeout_seconds: "{{ patch_timeout_seconds | default(omit) }}"
       protect: "{{ patch_protect | default(omit) }}"
+      rollback: "{{ patch_rollback | default(omit) }}"
       run_updaters: "{{ patch_run_updaters | default(omit) }}"
   when: patch_is_guest
 
