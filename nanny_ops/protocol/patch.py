@@ -7,6 +7,7 @@ from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.dependency import ClientCheck
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.operation import Claim
@@ -267,6 +268,8 @@ class PatchOperation(PatchOptions):
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
+    #: Whether the target works at present, after this patch or another one; null from a control plane before 0.7.0.
+    condition: Condition | None = None
     #: How it has left its target; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
     #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done

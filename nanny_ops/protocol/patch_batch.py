@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.verdict import TargetVerdict
@@ -76,6 +77,8 @@ class BatchTarget:
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
+    #: Whether the target works at present, after this patch or another one; null from a control plane before 0.7.0.
+    condition: Condition | None = None
     #: How its order has left it; null in a preview.
     verdict: TargetVerdict | None = None
 
@@ -115,6 +118,8 @@ class PatchBatch:
     unprotected: int = 0
     #: Targets that no longer serve something although their patch succeeded.
     lost: int = 0
+    #: The names of the targets that it has left broken, also by an earlier patch, and that still need repair.
+    to_repair: list[str] = field(default_factory=list)
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
     waiting: list[str] = field(default_factory=list)

@@ -6,6 +6,7 @@ from typing import Annotated, ClassVar, Literal
 from annotated_types import Ge, Le, MaxLen, MinLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.image_name import as_package, short
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
@@ -381,6 +382,8 @@ class RolloutTarget:
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
+    #: Whether the target works at present, after this patch or another one; null from a control plane before 0.7.0.
+    condition: Condition | None = None
     #: Whether it needs repair at present, after this patch or another one.
     needs_repair: bool = False
     #: From its patch, its reboot and the later probes; null from a control plane that is too old to judge.
@@ -436,6 +439,8 @@ class Rollout:
     unprotected: int = 0
     #: Targets that no longer serve something although their patch succeeded.
     lost: int = 0
+    #: The names of the targets that it has left broken, also by an earlier patch, and that still need repair.
+    to_repair: list[str] = field(default_factory=list)
     #: The number of targets by the level of their verdict, the worst first.
     verdict_counts: dict[str, int] = field(default_factory=dict)
     #: As in its report, once it has ended, halted or paused. Null until then, in lists, and in answers to actions.

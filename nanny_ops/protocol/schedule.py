@@ -105,6 +105,8 @@ class Schedule(ScheduleRequest):
     created_by: str
     created_at: str
     updated_at: str
+    #: Whether it installs updates on guests, and asks for neither a snapshot nor a backup.
+    unprotected: bool = False
     #: What will not work in its next runs; null in lists, and in the answer to a pause, a skip or a run.
     warnings: list[str] | None = None
     #: Its next run in plain words; only in the answer to a request with dry, preview, time or careful.

@@ -9,7 +9,7 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import httpx
@@ -42,6 +42,8 @@ class Site:
     stage: Stage
     lab: Lab
     home: Path
+    #: The rollouts that have waited for their recheck.
+    hurried: list[str] = field(default_factory=list)
 
     def token(self, *scopes: str) -> str:
         return self.stage.post("/api/tokens", {"name": "-".join(scopes), "scopes": scopes})["token"]
@@ -75,6 +77,7 @@ class Site:
         """End the 15 minutes before the recheck, as an admin can."""
         for rollout in self.stage.get("/api/rollouts", state="baking")["items"]:
             self.stage.post(f"/api/rollouts/{rollout['id']}/skip-ring", {})
+            self.hurried.append(rollout["id"])
 
 
 @pytest.fixture
@@ -147,6 +150,7 @@ def test_an_example_undoes_a_blank_page_and_fails_if_it_may_not(
     assert site.page() == CONTENT
     assert site.pending(WEB) == [GUILTY]
     assert site.pending(DB) == []
+    assert site.hurried
 
     site.offer("1.3-1")
     code, printed = example(site, rolls_back=False)

@@ -272,10 +272,14 @@ def _guest(guest: GuestSummary, agent: Agent | None, known: _Lookup) -> Candidat
     )
 
 
+def kinds_of(wanted: Select) -> Sequence[str]:
+    """Return the kinds of targets that a selection takes."""
+    return wanted.kinds or (["host"] if wanted.agents else ["lxc", "qemu"])
+
+
 def _matches(candidate: Candidate, wanted: Select, ranges: list[range]) -> bool:
     """Return whether a target matches all given fields."""
-    kinds = wanted.kinds or (["host"] if wanted.agents else ["lxc", "qemu"])
-    if candidate.kind not in kinds or (_is_gone(candidate) and _vmid(candidate) not in wanted.vmids):
+    if candidate.kind not in kinds_of(wanted) or (_is_gone(candidate) and _vmid(candidate) not in wanted.vmids):
         return False
     return all(_answers(candidate, wanted, ranges))
 

@@ -22,6 +22,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats, cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.patching.forecast import Forecast, Work, warning_lines
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store
@@ -29,6 +30,7 @@ from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.caveat_store import LOST, of_parents
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol import verdict as verdicts
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import OPEN, Status
 from nanny_ops.protocol.patch import PatchRequest, PatchTerms
 from nanny_ops.protocol.patch_batch import BatchRequest, BatchTarget, PatchBatch, Select, Skipped
@@ -193,7 +195,8 @@ def detail(tx: Tx, batch: Batch) -> PatchBatch:
         unprotected=sum(bool(result.unprotected) for result in map(caveats.of, orders)),
         lost=sum(bool(result.lost) for result in map(caveats.of, orders)),
         verdict_counts=verdicts.count(map(patch_verdict.of, orders)),
-        targets=[_target(item) for item in orders],
+        to_repair=left_broken.names(tx, orders),
+        targets=[replace(_target(item), condition=left_broken.condition_of(tx, item)) for item in orders],
         skipped=[Skipped(**item) for item in batch.skipped],
     )
 
@@ -209,10 +212,17 @@ def page(tx: Tx, person: Person, limit: int, offset: int, id_prefix: str = "") -
             to_response(batch, counts[batch.id]),
             unprotected=len(bare[batch.id]),
             lost=len(lost[batch.id]),
+            to_repair=_to_repair(tx, batch),
             verdict_counts=verdicts.in_order(levels[batch.id]),
         )
         for batch in found
     ], total
+
+
+def _to_repair(tx: Tx, batch: Batch) -> list[str]:
+    """Return the names of the targets that a batch has left broken, without reading all its orders."""
+    targets = {target_key.parse(key).in_order for _, key in left_broken.places(tx, batch.team_id)}
+    return left_broken.names(tx, batch_store.orders(tx, batch.id, targets)) if targets else []
 
 
 def to_response(batch: Batch, counted: Sequence[tuple[str, str | None, int]]) -> PatchBatch:

@@ -48,7 +48,7 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import next_steps, withholding
+from nanny_ops.control.patching.failure import left_broken, next_steps, withholding
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -188,7 +188,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[PatchOperation]:
         """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
-        return [to_response(item) for item in hold.current(tx, found, now)]
+        current = hold.current(tx, found, now)
+        return [replace(to_response(item), condition=left_broken.condition_of(tx, item)) for item in current]
 
     def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> PatchOperation:
         """Return a patch with its package list and its report."""
@@ -197,6 +198,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         body = patch_store.report_of(tx, order.id)
         report = None if body is None else _current(tx, order, patch_report.restored(body))
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
+        found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
         advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))

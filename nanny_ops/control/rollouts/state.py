@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders import lifecycle, parent
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import caveats
+from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.patching.failure.search.pool import Version
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -45,6 +46,13 @@ class OpenSearch:
 def request_of(order: StoredOrder) -> RolloutRequest:
     """Return the request of a rollout."""
     return order.request_as(RolloutRequest)
+
+
+def to_repair(tx: Tx, order: StoredOrder) -> list[str]:
+    """Return the names of the targets that a rollout has left broken, also by an earlier patch."""
+    places = left_broken.places(tx, order.team_id, order.finished_at)
+    targets = rollout_store.targets_among(tx, order.id, {key for _, key in places}) if places else []
+    return [target.name for target in targets if target.place in places]
 
 
 def summary(counts: Counter[str]) -> str:
@@ -140,7 +148,8 @@ class Run:
         reason += caveats.sentence(caveats.UNPROTECTED, bare) + caveats.sentence(caveats.LOST, lost)
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = lifecycle.move(self.tx, self.order, status, self.now, **values)
-        marks = {name: len(found) for name, found in (("unprotected", bare), ("lost", lost)) if found}
+        counts = {"unprotected": len(bare), "lost": len(lost), "to_repair": len(to_repair(self.tx, self.order))}
+        marks = {name: count for name, count in counts.items() if count}
         self.emit("ended", outcome=outcome.value, **marks)
 
     def request_approval(self, reason: str, kept: Sequence[dict[str, str]] = ()) -> None:

@@ -7,7 +7,7 @@ from typing import cast
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.schedule import INDEFINITELY
-from nanny_ops.control.fleet import selection_warning
+from nanny_ops.control.fleet import selection, selection_warning
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
@@ -15,7 +15,8 @@ from nanny_ops.control.schedules import own_window, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
-from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRun
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.schedule import RunState, Schedule, ScheduleRequest, ScheduleRun
 from nanny_ops.protocol.text.clock import stamp, stamp_optional
 
 
@@ -52,6 +53,7 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
         created_by=schedule.created_by,
         created_at=stamp(schedule.created_at),
         updated_at=stamp(schedule.updated_at),
+        unprotected=_is_unprotected(schedule.definition),
         starts_now=bool(current and not paused and not (last and last.end_at > current.start)),
         rhythm=rhythm.of(occurrences.window, now).words,
         time=occurrences.window.cron if is_own else "",
@@ -70,6 +72,12 @@ def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with a further warning if its name says another rhythm; the overview does not repeat that."""
     misnamed = rhythm.contradiction(shown.name, rhythm.of(occurrence.load(tx, shown.window_id).window, now))
     return replace(shown, warnings=[misnamed, *(shown.warnings or ())]) if misnamed else shown
+
+
+def _is_unprotected(terms: ScheduleRequest) -> bool:
+    """Leave out a schedule of hosts, which can have no snapshot."""
+    has_guests = terms.maintenance is None and set(selection.kinds_of(terms.select)) != {"host"}
+    return has_guests and careful.lacks_protection(terms.policy.mode, terms.policy.protect)
 
 
 def _guest_names(tx: Tx, schedule: schedule_store.Schedule) -> dict[str, str]:

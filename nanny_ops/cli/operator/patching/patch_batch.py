@@ -22,12 +22,15 @@ from nanny_ops.cli.terminal.table import (
     print_lines,
     show,
     show_one,
+    warn,
 )
 from nanny_ops.client import Client
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.logic.progress import Meter, planned
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch_batch import BatchTarget, PatchBatch, Skipped
+from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.protocol.verdict import NAMED
 from nanny_ops.protocol.watch import END
 
 app = Noun("Orders that were placed together.")
@@ -61,6 +64,7 @@ def list_batches(as_json: AsJson = False, limit: Limit = 50) -> None:
         found = [asdict(batch) for batch in client.batches(limit)]
     for row in () if as_json else found:
         row["mode"], row["came_to"] = row["order"]["mode"], came_to(row["summary"], row["verdict_counts"])
+        row["came_to"] += repair_note(row["to_repair"])
     show(found, COLUMNS, as_json=as_json)
 
 
@@ -92,6 +96,7 @@ def cancel(batch: Key, as_json: AsJson = False) -> None:
 
 def show_batch(batch: PatchBatch, *, as_json: bool) -> None:
     """Print a batch or a preview."""
+    warn_of_repairs(batch.to_repair)
     if as_json:
         show_one(asdict(batch), as_json=True)
         return
@@ -166,6 +171,17 @@ def came_to(summary: dict[str, int], verdict_counts: dict[str, int]) -> str:
         level: count for level, count in verdict_counts.items() if level in {"degraded", "unknown", "warning"}
     }
     return f"{format_counts(summary)}; verdicts: {format_counts(doubts)}" if doubts else format_counts(summary)
+
+
+def repair_note(names: list[str]) -> str:
+    """Return what a list adds to a total with targets to repair; a pipe keeps its released values."""
+    return f"; {len(names)} to repair" if names and not is_piped() else ""
+
+
+def warn_of_repairs(names: list[str]) -> None:
+    """Name on stderr the targets that are left broken, whatever their outcomes are."""
+    if names:
+        warn(f"Left broken: {first_of(names, NAMED)}. 'nanny-ops status' says what to do.")
 
 
 def _state(target: BatchTarget) -> str:

@@ -14,7 +14,7 @@ from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.client import Client
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.patch_batch import PatchBatch
+from nanny_ops.protocol.patch_batch import BatchTarget, PatchBatch
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: In order of urgency: a batch exits with the highest code of its targets.
@@ -60,7 +60,7 @@ class Waiter:
         if not self.quiet:
             show_order(ended, as_json=self.as_json)
         code = code_of(ended) or code_by_verdict(ended.verdict, self.fail_on)
-        raise typer.Exit(self._report(code, f"{name}: {ended.outcome}: {ended.reason} ({ended.id})", ended.verdict))
+        raise typer.Exit(self._report(code, f"{name}: {ended.outcome}: {ended.reason} ({ended.id})", ended))
 
     def for_batch(self, batch: PatchBatch) -> None:
         """Wait for all orders of a batch."""
@@ -76,9 +76,7 @@ class Waiter:
                 needs_order = outcome == "expired" or has_left_some
                 code = code_of(self.client.patch(key)) if needs_order else CODES.get(outcome, FAILED)
                 code = code or code_by_verdict(item.verdict, self.fail_on)
-                codes.append(
-                    self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})", item.verdict)
-                )
+                codes.append(self._report(code, f"{display_name(item)}: {outcome}: {item.reason} ({key})", item))
         for left in batch.skipped:
             line = f"{display_name(left)}: {left.why}: {left.reason}"
             codes.append(self._report(SKIP_CODES.get(left.why, DONE), line))
@@ -88,8 +86,10 @@ class Waiter:
             show_batch(batch, as_json=self.as_json)
         raise typer.Exit(max(codes, default=UNKNOWN))
 
-    def _report(self, code: int, line: str, verdict: TargetVerdict | None = None) -> int:
-        marks = verdict.marks() if verdict else []
+    def _report(self, code: int, line: str, result: PatchOperation | BatchTarget | None = None) -> int:
+        marks = result.verdict.marks() if result and result.verdict else []
+        if result and result.condition and result.condition.may_be_broken:
+            marks.append(result.condition.words)
         if (code or marks) and self.quiet:
             line += "".join(f"; {mark}" for mark in marks)
             typer.echo(printable(line.replace("\n", " ")), err=True)

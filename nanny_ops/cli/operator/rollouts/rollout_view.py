@@ -8,7 +8,7 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts, split_skipped
+from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts, split_skipped, warn_of_repairs
 from nanny_ops.cli.operator.support.choice import FAILING
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import (
@@ -115,6 +115,7 @@ def print_warnings(plan: RolloutPlan) -> None:
 
 def show_rollout(client: Client, rollout: Rollout, *, as_json: bool) -> None:
     """Print a rollout with its rings and the targets that need attention."""
+    warn_of_repairs(rollout.to_repair)
     if as_json:
         show_one(asdict(rollout), as_json=True)
         return
@@ -169,6 +170,8 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     key = shortened(rollout.id)
     if rollout.state == "halted":
         print_lines([f"Go on: nanny-ops rollout {'|'.join(rollout.actions)} {key}"])
+    if rollout.needs_attention is not None:
+        print_lines(["Something needs attention." if rollout.needs_attention else "Nothing needs attention."])
     print_lines([f"Report: nanny-ops report {key}"])
 
 
@@ -208,6 +211,8 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
 def _state(target: RolloutTarget) -> str:
     """Return the state with the marks of the verdict; a pipe gets only the states that the API has."""
     state = "left broken" if target.is_left_broken and is_window() else target.state
+    if state == "succeeded" and target.condition and target.condition.may_be_broken and is_window():
+        state += f", now {target.condition.words}"
     return ", ".join([state, *(target.verdict.marks() if target.verdict else ())])
 
 
@@ -217,7 +222,10 @@ def _reason(target: RolloutTarget) -> str:
 
 
 def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = "") -> None:
-    """Print each change until the rollout ends or halts; the exit code is 1 unless every target succeeded."""
+    """Print each change until the rollout ends or halts.
+
+    The exit code is 1 unless every target succeeded; that of a careful rollout is 1 if anything needs attention.
+    """
     shown = None
     try:
         for _ in client.watch("orders", rollout.id):
@@ -238,7 +246,9 @@ def follow(client: Client, rollout: Rollout, *, as_json: bool, fail_on: str = ""
         raise typer.Exit(exit_codes.INTERRUPTED) from None
     if not as_json:
         _show_end(client, rollout)
-    if rollout.outcome != "ok" or any(level in rollout.verdict_counts for level in FAILING.get(fail_on, ())):
+    warn_of_repairs(rollout.to_repair)
+    has_failed = rollout.needs_attention if rollout.request.careful else rollout.outcome != "ok"
+    if has_failed or any(level in rollout.verdict_counts for level in FAILING.get(fail_on, ())):
         raise typer.Exit(exit_codes.FAILED)
 
 

@@ -41,6 +41,8 @@ def to_row(schedule: Schedule) -> dict[str, Any]:
 
 def _peculiarities(schedule: Schedule) -> list[str]:
     notes = ["dry run"] if schedule.policy.mode != "apply" else []
+    if schedule.unprotected:
+        notes.append("unprotected")
     if schedule.state != "active":
         notes.append(schedule.state)
     return notes
@@ -170,6 +172,8 @@ def show_schedule(schedule: Schedule, *, as_json: bool) -> None:
     print_lines([f"{schedule.name}: {schedule_words.time(schedule)}"])
     show_one(state | schedule_words.settings(schedule), as_json=False)
     warn(*schedule.warnings or ())
+    if schedule.unprotected:
+        warn(f"It is unprotected; 'nanny-ops schedule change {shlex.quote(schedule.name)} --careful' adds snapshots.")
 
 
 def show_month(calendar: ScheduleCalendar) -> None:

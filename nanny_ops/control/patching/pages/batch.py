@@ -20,6 +20,7 @@ from nanny_ops.control.patching import batches, options
 from nanny_ops.control.patching import review as patch_review
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.api import batch as batch_api
+from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict
@@ -92,6 +93,7 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
             "protect": review.protect,
             "forecast": review.warnings,
             "verdict_counts": verdicts.count(map(patch_verdict.of, orders)),
+            "to_repair": left_broken.names(tx, orders),
             "skipped": batch.skipped,
             "may_patch": batch.team_id in visit.person.teams_as("operator"),
             "author": order_history.author_of(tx, batch.created_by),

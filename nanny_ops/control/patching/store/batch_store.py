@@ -59,9 +59,11 @@ def page(tx: Tx, teams: Collection[str], limit: int, offset: int, id_prefix: str
     return found, tx.connection.execute(select(func.count()).select_from(rows).where(chosen)).scalar_one()
 
 
-def orders(tx: Tx, batch_id: str) -> list[StoredOrder]:
-    """Return a batch's orders, oldest first."""
+def orders(tx: Tx, batch_id: str, targets: set[str] | None = None) -> list[StoredOrder]:
+    """Return a batch's orders, oldest first; with ``targets`` such as ``lxc:101``, only theirs."""
     query = select(operations).where(operations.c.batch_id == batch_id)
+    if targets is not None:
+        query = query.where(operations.c.target.in_(targets))
     rows = tx.connection.execute(query.order_by(operations.c.created_at, operations.c.id))
     return [StoredOrder(**row._mapping) for row in rows]
 

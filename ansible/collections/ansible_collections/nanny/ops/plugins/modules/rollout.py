@@ -91,7 +91,7 @@ EXAMPLES = r"""
 RETURN = r"""
 ---
 rollout:
-  description: The rollout with its C(state), C(outcome), C(rings) and C(counts); none if there is none.
+  description: The rollout with its C(state), C(outcome), C(rings), C(counts) and C(to_repair), or none.
   type: dict
   returned: success
   sample: {"name": "web-2027-01", "state": "completed", "outcome": "ok"}
@@ -231,6 +231,8 @@ def _wait(module, plane, result):
         module.warn("Targets that were patched without a snapshot or backup: %d." % rollout["unprotected"])
     if rollout.get("lost"):
         module.warn("Targets that lost a service with their patch: %d." % rollout["lost"])
+    if rollout.get("to_repair"):
+        module.warn("Targets that are left broken, and need repair: %s." % ", ".join(rollout["to_repair"]))
     if rollout.get("verdict_counts", {}).get("unknown"):
         module.warn("Targets whose state is unknown: %d." % rollout["verdict_counts"]["unknown"])
     if rollout["state"] not in SETTLED:

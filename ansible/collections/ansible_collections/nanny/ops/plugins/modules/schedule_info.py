@@ -57,6 +57,9 @@ def work(module, plane):
     schedules = plane.every("schedules", name=options["name"])
     for schedule in schedules if options["runs"] else ():
         schedule.update(runs=plane.every("schedule runs", most=options["runs"], places={"schedule_id": schedule["id"]}))
+    for schedule in schedules:
+        if schedule.get("unprotected"):
+            module.warn("The schedule %s installs without a snapshot or backup; set 'careful'." % schedule["name"])
     return {"changed": False, "schedules": schedules}
 
 
