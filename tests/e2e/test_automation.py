@@ -22,6 +22,7 @@ from nanny_ops.lab.demo.stage import PROGRAMS, Stage, cluster, control_plane
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests.simulated import Package
 from nanny_ops.lab.lab import Lab
+from tests.fakes.receiver import Mailbox, serve_mail
 from tests.support.programs import need_program
 from tests.support.tree import ROOT
 
@@ -42,6 +43,7 @@ class Site:
     stage: Stage
     lab: Lab
     home: Path
+    mailbox: Mailbox
     #: The rollouts that have waited for their recheck.
     hurried: list[str] = field(default_factory=list)
 
@@ -86,11 +88,12 @@ def site(tmp_path: Path) -> Iterator[Site]:
         folder = Path(name)
         folder.chmod(0o711)
         lab = Lab(LabPlan(nodes=1, guests=2, real=0), folder, whole=False)
-        with control_plane(folder, 0, {}) as stage, cluster(stage, lab):
+        with serve_mail() as mailbox, control_plane(folder, 0, {}) as stage, cluster(stage, lab):
             root = lab.guest(WEB).rootfs
             demo_guests.run_in(lab, WEB, f"printf '{CONTENT}' >{INBOX}; simulated-server start {GUILTY} 8080 {INBOX}")
             (root / "var/lib/simulated/postinst").write_text(POSTINST)
-            made = Site(stage, lab, tmp_path)
+            stage.post("/api/notifications", {"name": "me", "url": mailbox.url, "rules": ["digest", "failures"]})
+            made = Site(stage, lab, tmp_path, mailbox)
             variables = block("these variables").replace(ADDRESS, stage.url)
             variables = variables.replace("nanny-ops-ca.pem", "certs/ca-certificates.crt")
             (tmp_path / ".nanny-env").write_text(variables.replace("the-token", made.token("read", "patch")))
@@ -151,6 +154,7 @@ def test_an_example_undoes_a_blank_page_and_fails_if_it_may_not(
     assert site.pending(WEB) == [GUILTY]
     assert site.pending(DB) == []
     assert site.hurried
+    site.stage.wait("the report", lambda: any("1.2-1 held back" in mail["Subject"] for mail in site.mailbox.mails))
 
     site.offer("1.3-1")
     code, printed = example(site, rolls_back=False)

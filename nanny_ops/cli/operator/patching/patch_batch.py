@@ -18,6 +18,7 @@ from nanny_ops.cli.terminal.table import (
     Limit,
     age,
     is_piped,
+    is_window,
     moment,
     print_lines,
     show,
@@ -175,7 +176,7 @@ def came_to(summary: dict[str, int], verdict_counts: dict[str, int]) -> str:
 
 def repair_note(names: list[str]) -> str:
     """Return what a list adds to a total with targets to repair; a pipe keeps its released values."""
-    return f"; {len(names)} to repair" if names and not is_piped() else ""
+    return f"; {len(names)} to repair" if names and is_window() else ""
 
 
 def warn_of_repairs(names: list[str]) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 from nanny_ops.cli.operator.windows.window_view import between, period
-from nanny_ops.cli.terminal.table import age, is_piped, print_lines, shortened, show, show_one, warn
+from nanny_ops.cli.terminal.table import age, is_piped, is_window, print_lines, shortened, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.operation import Outcome
@@ -36,12 +36,14 @@ def to_row(schedule: Schedule) -> dict[str, Any]:
         row["next run"] = ", ".join([_next_start(schedule), *_peculiarities(schedule)])
     row["last run"] = run and f"{_last_result(run)}, {age(run.start)}"
     row["patches"] = schedule_words.targets(schedule)
+    if not is_window():
+        row["warning"] = "unprotected" if schedule.unprotected else None
     return row
 
 
 def _peculiarities(schedule: Schedule) -> list[str]:
     notes = ["dry run"] if schedule.policy.mode != "apply" else []
-    if schedule.unprotected:
+    if schedule.unprotected and is_window():
         notes.append("unprotected")
     if schedule.state != "active":
         notes.append(schedule.state)
