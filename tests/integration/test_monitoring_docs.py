@@ -108,7 +108,8 @@ def test_prometheus_scrapes_each_job_over_tls(section: str, jobs: int, folder: P
 
 
 def test_curl_lists_the_pending_updates(folder: Path, plane: httpx.Client) -> None:
-    (line,) = re.findall(r"(?m)^.* curl .*", (ROOT / "docs/fleet.md").read_text())
+    (function,) = re.findall(r"(?ms)^api\(\) \{.*?^\}", (ROOT / "docs/automation.md").read_text())
+    line = f"{function}\napi upkeep"
     settings = {
         "NANNY_URL": str(plane.base_url),
         "NANNY_TOKEN": (folder / "prometheus/nanny-token").read_text().strip(),

@@ -21,10 +21,13 @@ from nanny_ops.errors import Unreachable
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from tests.integration.control.conftest import Agent, Server
 from tests.integration.control.listener import deliver
-from tests.support.tree import ROOT
 from tests.support.waiting import until
 
-PAGE = (ROOT / "docs/reference/cli.md").read_text()
+#: The command of a systemd unit, as the manual of earlier releases gave it.
+UNIT = (
+    "sh -c 'exec /usr/local/bin/nanny-ops patch run --tag web --careful --security-only "
+    '--wait --quiet --expires-at "$(date -Iseconds -d 2hours)"\''
+)
 Enrol = Callable[..., Agent]
 
 
@@ -32,8 +35,7 @@ def run_unit(
     server: Server, operator: httpx.Client, targets: str, ends: list[tuple[Agent, str]], way: str = "--careful"
 ) -> tuple[int, str]:
     """Run the unit's command on other targets, whose agents report these outcomes."""
-    line = PAGE.replace("\\\n", " ").partition("ExecStart=")[2].partition("\n")[0].replace("$$", "$")
-    line = line.replace("/usr/local/bin", str(Path(sys.executable).parent)).replace("--tag web", targets)
+    line = UNIT.replace("/usr/local/bin", str(Path(sys.executable).parent)).replace("--tag web", targets)
     line = line.replace("--careful", way)
     for agent, _ in ends:  # a careful patch needs an agent of today
         server.in_store(partial(agent_store.change, agent_id=agent.id, features=list(ANNOUNCED)))

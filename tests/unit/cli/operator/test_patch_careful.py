@@ -15,6 +15,7 @@ from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from tests.fakes.troubled_fleet import TroubledFleet
 from tests.support.operator_client import sign_in_as
+from tests.support.tree import ROOT
 from tests.unit.cli.operator.test_everyday import run
 
 CRON = "patch --all --careful --yes --quiet"
@@ -34,6 +35,11 @@ def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: py
     for module in (status, patch_now, patch_run, schedule):
         monkeypatch.setattr(module, "connect", order.connect)
     return simulated
+
+
+@pytest.mark.parametrize("page", ["automation.md", "reference/cli.md"])
+def test_the_manual_gives_cron_and_a_timer_the_tested_line(page: str) -> None:
+    assert f"/usr/local/bin/nanny-ops {CRON}\n" in (ROOT / "docs" / page).read_text()
 
 
 def test_cron_is_silent_if_only_the_guilty_update_is_missing(sim: TroubledFleet) -> None:
