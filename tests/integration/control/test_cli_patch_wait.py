@@ -1,4 +1,4 @@
-"""Waiting for patches, and the timer unit of the documentation."""
+"""Waiting for patches, and the timer unit that earlier releases documented."""
 
 import os
 import re
