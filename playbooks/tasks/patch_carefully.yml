@@ -1,6 +1,6 @@
 ---
-# The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by a hold
-# in host_vars, get rollouts of their own, one after the other.
+# The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by
+# a hold in host_vars, get rollouts of their own, one after the other.
 - name: Say why a host is not patched
   ansible.builtin.debug:
     msg: A careful patch takes only the guests of the inventory nanny.ops.fleet; other hosts have no snapshot.

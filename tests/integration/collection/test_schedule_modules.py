@@ -120,3 +120,22 @@ def test_a_rollout_is_started_once_and_controlled_by_its_name(ansible: Ansible, 
     assert "is paused" in run["waited"].result["msg"]
     (shown,) = run["shown"].result["rollouts"]
     assert (shown["state"], len(shown["targets"])) == ("aborted", 1)
+
+
+def test_a_careful_rollout_is_filled_in_by_the_control_plane(ansible: Ansible, host: dict[str, Any]) -> None:
+    rollout = {"careful": True, "approvers": 1, "probes": [{"kind": "tcp", "port": 22}], **host}
+    run = ansible.play(
+        [
+            task("checked", "rollout", check=True, **rollout),
+            task("nameless", "rollout", **rollout | {"careful": False}) | FAILS,
+            task("started", "rollout", name="february", **rollout),
+            task("kept", "rollout", name="february", **rollout),
+            task("aborted", "rollout", name="february", state="aborted"),
+        ],
+        ANSIBLE_PIPELINING="true",
+    )
+    assert run.code == 0, run.said
+    assert run.changes() == ["checked", "started", "aborted"]
+    assert run["checked"].result["plan"]["request"]["policy"]["undo_losses"]
+    assert "Give 'name'" in run["nameless"].result["msg"]
+    assert "No snapshot" not in run.said

@@ -10,8 +10,10 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic import careful, newer_fields
+from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.report import WorkReport
 from nanny_ops.protocol.rollout import RolloutTerms
+from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, WATCHED, codes, watch_all
 
@@ -89,6 +91,18 @@ def test_a_failed_ring_ends_the_rollout_after_its_recheck(sim: SimulatedFleet) -
     assert codes(sim, key, "test") == ["failed_later"]
     assert "wiki" not in sim.begun("apply")
     assert report_of(sim, key).needs_attention
+
+
+def test_an_early_end_does_not_stop_a_rollback(sim: SimulatedFleet) -> None:
+    key = start(sim, reboot="always", select={"names": ["db", "mail"]})
+    sim.machines["db"].protection = Protection(kind="snapshot", name="nanny-1", ours=True, made_at=stamp(sim.now))
+    sim.machines["db"].probed = BROKEN
+    sim.machines["mail"].outcome, sim.machines["mail"].seconds = "script_failed", 70
+    sim.run(75)
+    assert (sim.get(key).state, sim.begun("rollback")) == ("aborting", [])
+    sim.run()
+    assert sim.begun("rollback") == ["db"]
+    assert sim.get(key).status == "failed"
 
 
 def test_a_failure_of_the_last_target_completes_the_rollout(sim: SimulatedFleet) -> None:
