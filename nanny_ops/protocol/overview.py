@@ -42,6 +42,8 @@ class FleetOverview:
     left_alone: str = ""
     #: The names of the paused schedules; one whose pause has an end also has a next run.
     paused: list[str] = field(default_factory=list)
+    #: The names of the schedules that install updates on guests without a snapshot or backup.
+    unprotected_schedules: list[str] = field(default_factory=list)
     #: The guests whose failure has left nothing to do; their ``tone`` is ok.
     handled: list[Attention] = field(default_factory=list)
     #: The names of the guests and hosts that need repair, also of those that were marked as seen.

@@ -13,7 +13,7 @@ from nanny_ops.control.patching import caveats
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import verdict as rollout_verdict
-from nanny_ops.control.rollouts.state import Run, request_of
+from nanny_ops.control.rollouts.state import Run, request_of, to_repair
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
 from nanny_ops.protocol.logic import target_key
@@ -74,7 +74,7 @@ def targets(
     found, total = rollout_store.target_page(tx, order.id, limit, offset, state, ring)
     causes = {child.id: caveats.of(child).unprotected for child in _unprotected(tx, order)}
     losses = {child.id: caveats.of(child).lost for child in caveats.patches_with_loss(tx, order.id)}
-    damaged = {place for place, own in condition.of_team(tx, order.team_id).items() if own.may_be_broken}
+    conditions = condition.of_team(tx, order.team_id)
     same = ("ring", "name", "node", "state", "step", "outcome", "reason")
     return [
         RolloutTarget(
@@ -83,7 +83,8 @@ def targets(
             orders=row.orders.to_stored(),
             unprotected=causes.get(row.orders.patch, ""),
             lost=losses.get(row.orders.patch, ""),
-            needs_repair=row.place in damaged,
+            condition=conditions.get(row.place, condition.WORKS),
+            needs_repair=conditions.get(row.place, condition.WORKS).may_be_broken,
             verdict=rollout_verdict.of(row),
         )
         for row in found
@@ -133,6 +134,7 @@ def to_response(tx: Tx, order: StoredOrder, progress: Progress) -> Rollout:
         finished_at=stamp_optional(order.finished_at),
         unprotected=len(_unprotected(tx, order)),
         lost=len(caveats.patches_with_loss(tx, order.id)),
+        to_repair=to_repair(tx, order),
         verdict_counts=rollout_store.verdict_counts(tx, order.id),
     )
 

@@ -65,6 +65,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "orders in 24 h": _orders(found),
         "next run": _next_runs(found),
         "paused": ", ".join(found.paused),
+        "unprotected": _unprotected(found.unprotected_schedules),
         "to repair": first_of(found.to_repair, NAMED),
         "handled": "; ".join(item.title for item in found.handled),
         "held back": first_of([f"{name} ({first_of(on, NAMED)})" for name, on in found.held.items()], NAMED),
@@ -75,6 +76,12 @@ def _summary(found: FleetOverview) -> dict[str, str]:
 def _orders(found: FleetOverview) -> str:
     failed = found.orders.get("failed", 0) - found.rolled_back
     return _parts(found.orders | {"failed": failed, "rolled_back": found.rolled_back}, {})
+
+
+def _unprotected(schedules: list[str]) -> str:
+    if not schedules:
+        return ""
+    return f"{first_of(schedules, NAMED)}; 'nanny-ops schedule change NAME --careful' adds snapshots"
 
 
 def _next_runs(found: FleetOverview) -> str:

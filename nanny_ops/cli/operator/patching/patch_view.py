@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.patching import readiness_view
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live
 from nanny_ops.cli.operator.support.live import follow as live_follow
 from nanny_ops.cli.operator.support.name_lookup import Places
-from nanny_ops.cli.terminal.table import age, moment, show, show_one
+from nanny_ops.cli.terminal.table import age, moment, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.client import Client
 from nanny_ops.protocol.logic.progress import Meter, planned
@@ -84,6 +84,8 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
 
 def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> None:
     """Print an order with its changed and skipped packages; ``where`` is its target's display name."""
+    if operation.outcome in GOOD and operation.condition and operation.condition.may_be_broken:
+        warn(f"The target's condition is now: {operation.condition.words}. 'nanny-ops status' says what to do.")
     if as_json:
         show_one(asdict(operation), as_json=True)
         return

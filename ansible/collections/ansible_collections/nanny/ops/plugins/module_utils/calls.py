@@ -147,7 +147,7 @@ HOST = (
     "facts",
 )
 _TOKEN = ("id", "name", "kind", "condition", "scopes", "ranges", "tags", "max_uses", "agent_id", "team_id")
-_PATCH = ("id", "status", "outcome", "reason", "mode", "package_list", "verdict")
+_PATCH = ("id", "status", "outcome", "reason", "mode", "package_list", "verdict", "target", "condition")
 _REBOOT = ("id", "status", "outcome", "explanation")
 _INVESTIGATION = ("id", "status", "outcome", "reason", "actions")
 _USER = ("id", "email", "name", "is_admin", "roles", "disabled")
@@ -237,7 +237,9 @@ CALLS = {
     "add window": _post("/api/windows", *WINDOW, "team_id"),
     "change window": Call("PUT", "/api/windows/{window_id}", (), (*WINDOW, "team_id"), ()),
     "remove window": Call("DELETE", "/api/windows/{window_id}", (), (), ()),
-    "schedules": _list("/api/schedules", "name", reads=("id", "team_id", "state", "paused_until", *SCHEDULE)),
+    "schedules": _list(
+        "/api/schedules", "name", reads=("id", "team_id", "state", "paused_until", "unprotected", *SCHEDULE)
+    ),
     "schedule runs": _list("/api/schedules/{schedule_id}/runs"),
     "add schedule": Call(
         "POST", "/api/schedules", ("dry",), NEW_SCHEDULE, ("id", "window_id", "preview", "starts_now")
@@ -258,6 +260,7 @@ CALLS = {
             "approvals",
             "unprotected",
             "lost",
+            "to_repair",
             "verdict_counts",
         ),
     ),

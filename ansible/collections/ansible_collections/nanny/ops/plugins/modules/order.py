@@ -11,6 +11,8 @@ module: order
 short_description: Patch or reboot a host or a guest
 version_added: 0.1.0
 description:
+  - To patch guests with a canary, the search for a guilty update and a report, use
+    M(nanny.ops.rollout) with C(careful).
   - Orders a patch or a reboot from the agent of a node, and waits until it has ended.
   - The task reports a change if packages were changed, or if the agent has confirmed the reboot.
   - In check mode a patch is a dry run that reports the packages that would change; a reboot is not ordered.
@@ -290,6 +292,8 @@ def _to_result(module, plane, order, known):
     for change in (order.get("report") or {}).get("service_changes") or ():
         if change.get("lost"):
             module.warn("Lost since the patch: %s." % change.get("text"))
+    if (order.get("condition") or {}).get("state") == "needs_repair":
+        module.warn("The target %s is left broken, and needs repair; see 'nanny-ops status'." % order["target"])
     verdict = order.get("verdict") or {}
     if order["outcome"] in GOOD and verdict.get("level") == "unknown":
         module.warn("The health of the target is unknown. %s" % order["verdict"]["reasons"][0]["detail"])
