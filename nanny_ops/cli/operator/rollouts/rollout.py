@@ -7,7 +7,7 @@ from typing import Annotated, Any, get_args
 import typer
 
 from nanny_ops.cli.operator.patching import patch_choice
-from nanny_ops.cli.operator.patching.patch_batch import format_counts
+from nanny_ops.cli.operator.patching.patch_batch import format_counts, repair_note
 from nanny_ops.cli.operator.patching.patch_run import EVERY_KIND, Careful
 from nanny_ops.cli.operator.rollouts import rollout_view
 from nanny_ops.cli.operator.rollouts.rollout_terms import PANEL, to_terms, with_terms
@@ -30,7 +30,7 @@ COLUMNS: dict[str, Column] = {
     "name": "name",
     "state": "state",
     "created": ("created_at", age),
-    "targets": Note(("counts", format_counts)),
+    "targets": Note("result"),
 }
 PIPED = in_order(COLUMNS, "rollout", "name", "state", "targets", "created")
 ACTIONS: dict[RolloutAction, str] = {
@@ -132,7 +132,10 @@ def list_rollouts(
     by_hand = "" if as_json or is_piped() or name else "omit"
     with connect() as client:
         found = client.rollouts(limit, state=state, name=name, by_hand=by_hand)
-    show([asdict(rollout) for rollout in found], COLUMNS, as_json=as_json, piped=PIPED)
+    rows = [asdict(rollout) for rollout in found]
+    for row in () if as_json else rows:
+        row["result"] = format_counts(row["counts"]) + repair_note(row["to_repair"])
+    show(rows, COLUMNS, as_json=as_json, piped=PIPED)
 
 
 @app.command("show")
