@@ -149,15 +149,16 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     assert '"status": 422' in done.stdout, done.stdout
 
 
+@pytest.mark.parametrize("way", [(), ("-v", "-e", "careful=true")])
 def test_an_excluded_guest_does_not_end_the_patch_playbook(
-    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path
+    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...]
 ) -> None:
     file = tmp_path / "nanny.yml"
     file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url}))
     (guest,) = admin.get("/api/proxmox/guests", params={"vmid": 1002}).json()["items"]
     exclusion = f"/api/proxmox/guests/{guest['id']}/exclusion"
     admin.put(exclusion).raise_for_status()
-    options = ["-i", str(file), "--limit", "web1002"]
+    options = ["-i", str(file), "--limit", "web1002", *way]
     done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options)
     admin.delete(exclusion).raise_for_status()
     assert "web1002 is left alone" in done.stdout, done.stdout

@@ -11,6 +11,7 @@ import pytest
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS, Call
 
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ReadinessRequest
+from nanny_ops.protocol.report import ReportItem
 from tests.support.tree import ROOT
 from tools import api_reference
 
@@ -102,6 +103,7 @@ def test_fields_used_by_modules_are_declared_in_the_call_catalogue() -> None:
     assert looked
     # These are inside the result of an order, whose form the document leaves open.
     nested = {("release_upgrade.py", field.name) for record in (ReadinessReport, Check) for field in fields(record)}
+    nested |= {("rollout.py", field.name) for field in fields(ReportItem)}  # inside the summary of a report
     assert {use for use in looked - nested if use[1] not in known} == set()
 
 

@@ -21,7 +21,7 @@ def test_an_order_warns_and_succeeds(cause: str) -> None:
 @pytest.mark.parametrize("count", [0, 2])
 def test_a_rollout_warns_and_succeeds(count: int) -> None:
     module, plane = Mock(params={"wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    plane.ask.return_value = {"state": "completed", "outcome": "ok", "unprotected": count}
+    plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "unprotected": count}
     rollout._wait(module, plane, {"rollout": {"id": "r"}})
     said = [call.args[0] for call in module.warn.call_args_list]
     assert said == ["Targets that were patched without a snapshot or backup: 2."] * bool(count)
@@ -39,3 +39,15 @@ def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, s
     rollout._start(module, Mock(), None, rollout.request_of(params))
     said = [call.args[0].startswith(careful.NO_PROTECTION) for call in module.warn.call_args_list]
     assert said == ([True, True] if warns else [])
+
+
+def test_order_and_rollout_warn_of_a_guest_that_is_left_broken() -> None:
+    module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
+    ended = {"id": "p", "mode": "apply", "outcome": "ok", "target": "lxc:102", "condition": {"state": "needs_repair"}}
+    order._to_result(module, plane, ended, known=False)
+    plane.ask.return_value = {"state": "completed", "outcome": "ok", "request": {}, "to_repair": ["db1"]}
+    rollout._wait(module, plane, {"rollout": {"id": "r"}})
+    of_order, of_rollout = (call.args[0] for call in module.warn.call_args_list)
+    assert "lxc:102 is left broken" in of_order
+    assert "need repair: db1" in of_rollout
+    module.fail_json.assert_not_called()
