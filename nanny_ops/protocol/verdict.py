@@ -143,7 +143,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     ),
     "health_unknown": Code(
         "unknown",
-        "of unknown health",
+        "with health unknown",
         "Whether it is as healthy as before its patch is not known.",
         f"Check its services. Its snapshot is kept for {_ROLL_BACK}.",
         "rollback",

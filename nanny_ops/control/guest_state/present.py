@@ -160,5 +160,5 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     if last is None:
         return state
     if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
-        return replace(last, tone="bad", causes=state.causes, condition=own)
+        return replace(last, tone="bad", title=state.title, causes=state.causes, condition=own)
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)

@@ -12,9 +12,11 @@ from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching import explanation
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import held_versions, patch_story
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import condition, held_versions, patch_story
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -145,16 +147,11 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     kept = 0
     if patch and verdict and (verdict.breakage or verdict.marks()):
         told = patch_story.of(tx, patch, verdict)
-        happened, first = happened + _but(verdict), told.facts()
-        if patch.outcome in GOOD and patch.request_as(PatchSpec).verifies:  # its own outcome speaks only of updates
-            happened = (
-                "health unknown after its patch" if verdict.level == "unknown" else "needs attention after its patch"
-            )
+        happened, first = _patch_ending(tx, patch, verdict, happened), told.facts()
         kept = len(told.headlines()) if verdict.breakage else 0
         if verdict.tone == "bad" and not _is_rolled_back_next(tx, record):
+            happened = _with_condition(tx, happened, status_update.place(tx, patch))
             lines = [told.next_step, *lines] if patch.outcome in GOOD else [told.next_step]
-        if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
-            happened = "lost a function, which a rollback did not bring back"
     first += explanation.lines(tx, patch.id) if patch else []
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
@@ -207,11 +204,25 @@ def _own_problems(detail: Mapping[str, Any]) -> Text:
     return Text(f"{first['title']}, and {detail['count'] - 1:,} more", lines, "/console", headlines=len(lines))
 
 
+def _patch_ending(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, by_outcome: str) -> str:
+    """Return how a patch has ended whose outcome does not say all."""
+    if patch_verdict.end_of(tx, patch) is StepEnd.LOSS_STAYS:  # the rollback itself has not failed
+        return "lost a function, which a rollback did not bring back"
+    if patch.outcome in GOOD and patch.request_as(PatchSpec).verifies:  # its own outcome speaks only of updates
+        return "health unknown after its patch" if verdict.level == "unknown" else "needs attention after its patch"
+    return by_outcome + _but(verdict)
+
+
 def _but(verdict: TargetVerdict) -> str:
     """Return what a title adds to the outcome of a patch."""
     bare = " without a snapshot or backup" if verdict.reason("no_protection") else ""
     others = replace(verdict, reasons=[reason for reason in verdict.reasons if reason.code != "no_protection"]).marks()
     return f"{bare}; {', '.join(others)}" if others else bare
+
+
+def _with_condition(tx: Tx, title: str, place: Place) -> str:
+    own = condition.at(tx, place)
+    return f"{title}; {own.words}" if own.needs_attention and own.words not in title else title
 
 
 def _is_rolled_back_next(tx: Tx, record: Record) -> bool:
@@ -269,6 +280,8 @@ def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
     first = failed[0]
     happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"
     title = f"{join_names([target.name for target in failed])}: patch {happened}"
+    if len(failed) == 1:
+        title = _with_condition(tx, title, first.place)
     path = f"/console/orders/{first.orders.patch}" if first.orders.patch else _path(record)
     return Text(title, [wording.with_local_times(line, zone) for line in lines if line], path)
 

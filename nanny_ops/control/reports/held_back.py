@@ -194,16 +194,18 @@ def _of_target(
     """Yield the item of a target that has failed; it has advice only if nothing will change without an admin."""
     key = target_key.parse(target.target)
     patch = "patch it yourself" if key.is_host else f"run 'nanny-ops patch {named}'"
+    words = condition.of(own).words
     if told and condition.is_given_up(own) and is_left_out:
-        yield _of_story(target.name, "left out", told)
+        item = _of_story(target.name, f"left out, {words}", told)
+        yield replace(item, lines=[told.summary]) if told.order_id in target.orders.ids() else item
     elif told and condition.needs_repair_check(own):
         is_told = told.order_id in target.orders.ids()  # by the item of its failure in this report
         if is_told and (rollout_verdict.of(target).breakage or not is_left_out):
             return
         if is_left_out:
-            yield _of_story(target.name, "left out", replace(told, outlook=UNTIL_REPAIRED))
+            yield _of_story(target.name, f"left out, {words}", replace(told, outlook=UNTIL_REPAIRED))
         else:
-            yield _of_story(target.name, condition.of(own).words, told)
+            yield _of_story(target.name, words, told)
     elif held:
         yield _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
 

@@ -35,7 +35,7 @@ def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
             continue
         order = order_store.find(view.tx, row.id)
         if order and (verdict := _final(view, order, patch_verdict.read(row.verdict))).reason(*_UNDONE):
-            lines = [*patch_story.of(view.tx, order, verdict).lines(), *explanation.lines(view.tx, order.id)]
+            lines = [*patch_story.of(view.tx, order, verdict).headlines(), *explanation.lines(view.tx, order.id)]
             found[target] = order, " ".join(lines)
     if not found:
         searched = f" among the fleet's newest {SEARCHED} patches" if len(orders) == SEARCHED else ""

@@ -44,6 +44,9 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
         told = replace(told, summary=CODES["loss_stays"].sentence, cause="", outlook="")
     own = failure_history.of_target(tx, patch)
     step, rest = _known_step(tx, patch, verdict, own)
+    if own.order_id == patch.id and own.has_failed and condition.of(own).state == "given_up":
+        today = story.at(tx, patch.team_id, status_update.place(tx, patch)).story or Story()
+        told, step, rest = replace(told, outlook=today.summary), today.next_step, rest.without(*_SURVIVED)
     way = way_back.of_patch(tx, patch, verdict)
     remedy = rest.remedy(
         patch.target,

@@ -39,7 +39,7 @@ def _item(entry: Entry, remarks: list[str]) -> ReportItem:
     return replace(
         parts[0],
         place=item_of(entry.target).place,
-        status=", ".join(_once([part.status for part in parts])),
+        status=", ".join(_once([words for part in parts for words in part.status.split(", ")])),
         tone="bad" if "bad" in tones else "warn" if entry.needs_attention else tones[0],
         lines=_once(lines),
         advice=advice,

@@ -6,7 +6,7 @@ from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import estimate
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import condition, failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.search.pool import Trial
 from nanny_ops.control.patching.failure.search.state import Search
@@ -51,7 +51,7 @@ def stop(run: Run, target: Target) -> str:
             return _without_work(search)
         if found := _on_guest(run, target, search, record):
             return found
-    if own.is_hopeless:
+    if condition.is_given_up(own):
         return "given_up"
     if run.progress.state not in ACTIVE or run.ring.skipped:
         return "stopped"

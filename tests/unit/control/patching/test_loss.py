@@ -53,7 +53,7 @@ def test_lost_service_is_a_failure_that_needs_attention_in_the_digest(site: Site
     night.run(DAY)
     patch, rollout, digest = site.queued()
     assert {item["severity"] for item in (patch, rollout, digest)} == {"failure"}
-    assert patch["title"] == "web2 on pve1: 1 update (1 security) installed; lost a service"
+    assert patch["title"] == "web2 on pve1: 1 update (1 security) installed; lost a service; needs repair"
     assert digest["title"] == "web: 1 lost a service, 2 patched"
     assert "NEEDS ATTENTION\n- web2 (container 101 on pve1): lost a service\n" in digest["body"]
     assert f"\n  {GONE['text']}." in digest["body"]
@@ -73,7 +73,7 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     ended = fleet.get(f"/api/patch-batches/{batch['id']}").json()
     assert (ended["lost"], ended["targets"][0]["lost"]) == (1, LOST)
 
-    said = f"web1: lost a service</a><small>It has lost a service since its patch. {GONE['text']}."
+    said = f"web1 needs repair</a><small>It has lost a service since its patch. {GONE['text']}."
     assert said in console.get("/console").text
     assert "1 degraded" in console.get("/console/batches").text
     for path in (f"batches/{batch['id']}", "orders", f"orders/{key}"):
