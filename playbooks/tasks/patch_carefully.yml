@@ -1,9 +1,13 @@
 ---
 # The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by
-# a hold in host_vars, get rollouts of their own, one after the other.
+# a hold in host_vars, get rollouts of their own, one after the other. The recap counts a rollout for the first guest.
 - name: Say why a host is not patched
   ansible.builtin.debug:
     msg: A careful patch takes only the guests of the inventory nanny.ops.fleet; other hosts have no snapshot.
+  when: not patch_is_guest
+
+- name: Leave that host out
+  ansible.builtin.meta: end_host
   when: not patch_is_guest
 
 - name: Note the options of each guest
@@ -23,7 +27,6 @@
       protect: "{{ patch_protect | default(omit) }}"
       rollback: "{{ patch_rollback | default(omit) }}"
       run_updaters: "{{ patch_run_updaters | default(omit) }}"
-  when: patch_is_guest
 
 - name: Patch the guests in a careful rollout  # noqa: run-once[task]
   nanny.ops.rollout:

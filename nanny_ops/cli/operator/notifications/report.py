@@ -7,10 +7,11 @@ import typer
 
 from nanny_ops.cli.operator.support.command_group import Noun
 from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.terminal.table import AsJson, Column, Limit, age, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
-from nanny_ops.protocol.report import WorkReport, as_text, last_night, newest
+from nanny_ops.protocol.report import last_night, newest
 
 app = Noun()
 COLUMNS: dict[str, Column] = {"started": ("started_at", age), "name": "name", "id": "id"}
@@ -38,12 +39,6 @@ def report(
         show_one(asdict(found), as_json=True)
     else:
         show_report(found, client.url, full=full)
-
-
-def show_report(found: WorkReport, url: str, *, full: bool = False) -> None:
-    """Print a report, with links to the control plane at ``url``."""
-    text = as_text(found.sections if full else found.in_brief(), url.rstrip("/"))
-    typer.echo("\n\n".join(filter(None, [f"{found.title}\n{found.lead}", text])))
 
 
 def _find(client: Client, which: str, *, last_run: bool) -> str:

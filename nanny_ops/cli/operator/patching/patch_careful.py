@@ -6,8 +6,8 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.notifications.report import show_report
 from nanny_ops.cli.operator.patching import patch_wait
+from nanny_ops.cli.operator.support.report_view import show_report
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import print_lines, shortened, show_one, warn
