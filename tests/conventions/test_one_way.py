@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from nanny_ops.cli.operator.support import reference_only
+from nanny_ops.cli.operator.support.hints import reference_only
 from tests.conventions.test_one_word import COLLECTION, messages, pages
 from tests.support import cli_commands
 from tests.support.tree import PACKAGE, ROOT

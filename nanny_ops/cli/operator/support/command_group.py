@@ -10,10 +10,10 @@ from typing import Any
 import typer
 from typer.core import TyperCommand, TyperGroup
 
-from nanny_ops.cli.operator.support import ignored_option, reference_only, repetition
+from nanny_ops.cli.operator.support import ignored_option, repetition
 from nanny_ops.cli.operator.support.duration import Duration
 from nanny_ops.cli.operator.support.fast_types import with_fast_types
-from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, typed_line
+from nanny_ops.cli.operator.support.hints import command_hint, name_hint, option_hint, reference_only, typed_line
 from nanny_ops.cli.terminal.losses import IS_DRY_RUN, IS_QUIET
 from nanny_ops.cli.terminal.table import VIEW, View, warn
 from nanny_ops.errors import NotFound

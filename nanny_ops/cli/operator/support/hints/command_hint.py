@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.hints import everyday_task, suggestion, vocabulary
+from nanny_ops.cli.operator.support.hints.reference_only import taught_verbs
 from nanny_ops.cli.operator.support.hints.typed_line import PROGRAM, arguments_of, options_of, path_of, quoted, shown
-from nanny_ops.cli.operator.support.reference_only import taught_verbs
 
 #: The nouns whose verbs may be commands of their own, as in ``guest reboot web1``.
 MACHINES = frozenset({"guest", "node", "updates", "package", "cve"})

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from nanny_ops.cli.operator.support.hints import command_hint, everyday_task, suggestion, vocabulary
+from nanny_ops.cli.operator.support.hints.reference_only import SPELLINGS
 from nanny_ops.cli.operator.support.hints.typed_line import (
     TypedLine,
     arguments_of,
@@ -14,7 +15,6 @@ from nanny_ops.cli.operator.support.hints.typed_line import (
     quoted,
     shown,
 )
-from nanny_ops.cli.operator.support.reference_only import SPELLINGS
 
 #: The options that take a date.
 DATES = frozenset({"--until", "--since", "--expires-at"})
