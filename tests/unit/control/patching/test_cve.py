@@ -12,7 +12,7 @@ import pytest
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.patching import patch, patch_run
+from nanny_ops.cli.operator.patching import patch, patch_now, patch_run
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.client import Client
 from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
@@ -153,7 +153,7 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
     def preview(*words: str) -> dict[str, Any]:
         return json.loads(CliRunner().invoke(patch.app, ["run", "--cve", HOLE, "--preview", "--json", *words]).stdout)
 
-    for module in (patch_run, rollout):
+    for module in (patch_now, patch_run, rollout):
         monkeypatch.setattr(
             module, "connect", lambda: Client("http://127.0.0.1", transport=httpx.MockTransport(answer))
         )
@@ -162,6 +162,8 @@ def test_cve_fix_can_be_ordered_from_the_cli_and_the_console(
     assert [target["name"] for target in preview()["targets"]] == ["web1"]
     plan = json.loads(CliRunner().invoke(rollout.app, ["plan", "--cve", HOLE, "--apply", "--json"]).stdout)
     assert [target["name"] for ring in plan["rings"] for target in ring["targets"]] == ["web1"]
+    asked = CliRunner().invoke(patch.app, ["--all", "--cve", HOLE], input="n\n")
+    assert "To patch: web1" in asked.output, (asked.output, asked.exception)
 
     check("2", stale={"web.service": ["tls"]})
     assert any("installed but not running" in item["reason"] for item in preview("--apply")["skipped"])
