@@ -131,16 +131,18 @@ def test_the_set_up_of_the_manual_changes_nothing_again(ansible: Ansible, server
         "-e",
         f"control_plane_admin={program} ansible_python_interpreter={sys.executable}",
     ]
-    environ = {"NANNY_OPS_URL": "", "NANNY_OPS_TOKEN": ""}
+    environ = {"NANNY_URL": "", "NANNY_TOKEN": ""}
 
     assert "Check mode creates no token" in ansible.book(last, *options, "--check", **environ).said
     typo = ansible.book(last, *options, "-e", "{site_exclusions: [{guest: erp}], site_wait_seconds: 0}", **environ)
     assert "No agent has reported a guest 'erp'" in typo.said
+    checked = ansible.book(last, *options, "--check")
     assert admin.get("/api/schedules").json()["total"] == 0
     first, second = (ansible.book(last, *options, **environ) for _ in range(2))
     assert (first.code, second.code) == (0, 0), first.said[-4000:]
     assert typo.changes() == ["Set the notifications"]
     assert first.changes() == ["Set the exclusions", "Set the holds", "Set the schedules"]
+    assert checked.changes() == first.changes()
     assert second.changes() == []
     assert "hidden-word" not in typo.said + second.said
     assert [token["condition"] for token in admin.get("/api/tokens").json()["items"]] == ["revoked"] * 3
