@@ -88,11 +88,12 @@ def test_lost_service_is_shown_by_api_console_cli_and_collection(
     assert [patch_wait.code_by_verdict(ordered.verdict, level) for level in ("", "degraded", "warning")] == [0, 18, 18]
 
     module, plane = Mock(params={"output": False, "wait_timeout": 1, "state": "started"}), Mock(clock=lambda: 0)
-    plane.ask.return_value = {"state": "completed", "outcome": "ok", "lost": 2}
+    plane.ask.return_value = {"state": "completed", "request": {}, "outcome": "ok", "lost": 2}
     order_module._to_result(module, plane, order, known=False)
     rollout_module._wait(module, plane, {"rollout": {"id": "r"}})
     assert [call.args[0] for call in module.warn.call_args_list] == [
         LOST,
+        "The target lxc:100 is left broken, and needs repair; see 'nanny-ops status'.",
         "Targets that lost a service with their patch: 2.",
     ]
     module.fail_json.assert_not_called()
