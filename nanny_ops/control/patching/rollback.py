@@ -164,11 +164,10 @@ def _of_earlier_try(tx: Tx, row: snapshot_store.Snapshot) -> str:
     patch = order_store.find(tx, row.operation_id or "")
     if patch is None or not patch.parent_id:
         return ""
-    for other in snapshot_store.of_guests(tx, row.scope, [row.vmid]):
-        if (other.kind, other.state) != ("snapshot", "kept"):
-            continue
-        maker = order_store.find(tx, other.operation_id or "")
-        if maker and maker.parent_id == patch.parent_id and maker.created_at < patch.created_at:
+    for other in snapshot_store.of_rollout(tx, patch.parent_id, row.target).get((row.scope, row.target), []):
+        if other.id == row.id:
+            break
+        if other.state == "kept":
             return other.name
     return ""
 

@@ -286,7 +286,7 @@ class Morning:
         if trouble_of(self.cluster, guest) or not self.cluster.storage_of(guest).snapshots:
             return
         new = [one for name, one in guest.snapshots.items() if name not in self.before.snapshots]
-        if len(new) > 1 + guest.was_cut_off:  # a patch that was cut off leaves its own
+        if len(new) > 1:
             yield Verdict.SNAPSHOTS_PILE_UP, str(len(new))
         versions = self.before.versions.get(guest.label)
         if self._installed(guest) and not any(one.disk.versions == versions for one in new):

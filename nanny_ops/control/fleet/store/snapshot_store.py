@@ -95,6 +95,19 @@ def keep_of_order(tx: Tx, order_id: str) -> None:
     tx.connection.execute(update(snapshots).where(snapshots.c.operation_id == order_id).values(expires_at=None))
 
 
+def of_rollout(tx: Tx, rollout_id: str, target: str = "") -> dict[tuple[str, str], list[Snapshot]]:
+    """Return the snapshots that the patches of a rollout have left, oldest first, by scope and target."""
+    query = select(snapshots).join(operations, operations.c.id == snapshots.c.operation_id)
+    query = query.where(operations.c.parent_id == rollout_id, snapshots.c.kind == "snapshot")
+    query = query.where(snapshots.c.state.in_(("kept", "rolled_back")))
+    if target:
+        query = query.where(operations.c.target == target)
+    found: dict[tuple[str, str], list[Snapshot]] = {}
+    for row in tx.connection.execute(query.order_by(operations.c.created_at)):
+        found.setdefault((row.scope, row.target), []).append(Snapshot(**row._mapping))
+    return found
+
+
 def is_being_removed(tx: Tx, row: Snapshot) -> bool:
     """Return whether a running order removes a snapshot."""
     running = (operations.c.kind == "prune") & (operations.c.status == Status.RUNNING)

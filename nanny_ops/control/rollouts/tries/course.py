@@ -169,8 +169,9 @@ def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     if record.tries[0].result != "passed":  # what earlier runs have held has no part in this failure
         versions = [version for version in versions if version in tried]
     held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
-    snapshot = reports[record.kept[0].order_id].snapshot_name() if record.kept else ""
-    return progress.with_record(target, replace(record, stop=stop, detail=detail, held=held, snapshot=snapshot or ""))
+    way_back = snapshots.way_back(run, target) if record.kept else None
+    snapshot = way_back.name if way_back else ""
+    return progress.with_record(target, replace(record, stop=stop, detail=detail, held=held, snapshot=snapshot))
 
 
 def _proof(own: FailureHistory, version: Version, refused: set[Version]) -> Proof:

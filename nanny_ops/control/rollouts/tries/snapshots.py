@@ -7,15 +7,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store.snapshot_store import Snapshot
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts import verification, window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import OPEN
-from nanny_ops.protocol.search import SearchRecord
 from nanny_ops.protocol.verdict import DOWN
 
 
@@ -29,9 +29,40 @@ def after_run(run: Run) -> None:
     """Apply the rule to all targets of a rollout that has ended or halted, unless a check of them is still to come."""
     if not run.request.continues:
         return
-    for target in rollout_store.targets_among(run.tx, run.order.id, None):
-        if target.orders.rounds and not _awaits_check(run, target) and rollout_verdict.of(target).level not in DOWN:
+    left = snapshot_store.of_rollout(run.tx, run.order.id)
+    with_several = {key for (_, key), rows in left.items() if len(rows) > 1}
+    for target in rollout_store.targets_among(run.tx, run.order.id, with_several):
+        if not _awaits_check(run, target) and rollout_verdict.of(target).level not in DOWN:
             _thin_out(run, target, last_expires_at=run.now)
+
+
+def way_back(run: Run, target: Target) -> Snapshot | None:
+    """Return the newest snapshot with the packages from before the run, which discards the least data."""
+    record = progress.record_of(target)
+    # The order of the tries holds even if the clock was set back.
+    order_ids = [one.order_id for one in record.tries]
+    later = order_ids[order_ids.index(record.kept[0].order_id) + 1 :] if record.kept else []
+    found = None
+    for row in _snapshots(run, target):
+        order_id = row.operation_id or ""
+        done = record.try_of(order_id)
+        if order_id in later:
+            continue
+        if done in record.kept or (done is None and _may_have_changed(run, order_id)):
+            return row
+        if done is not None and done.is_rolled_back:
+            found = row
+    return found
+
+
+def _may_have_changed(run: Run, order_id: str) -> bool:
+    """Judge a patch that is no try. If it was cut off, the snapshot of its repetition has half an installation."""
+    end = step_end.named(verification.report_of(run, order_id).end)
+    return end is None or not step_end.changed_nothing(end)
+
+
+def _snapshots(run: Run, target: Target) -> list[Snapshot]:
+    return snapshot_store.of_rollout(run.tx, run.order.id, target.target).get(target.place, [])
 
 
 def _awaits_check(run: Run, target: Target) -> bool:
@@ -44,30 +75,10 @@ def _awaits_check(run: Run, target: Target) -> bool:
 
 
 def _thin_out(run: Run, target: Target, *, last_expires_at: datetime) -> None:
-    record, vmid = progress.record_of(target), target_key.parse(target.target).vmid
-    if not vmid:
+    kept = way_back(run, target)
+    if kept is None:  # a part of the way is better than none
         return
-    rows = {
-        row.operation_id: row
-        for row in snapshot_store.of_guests(run.tx, target.scope, [int(vmid)])
-        if row.kind == "snapshot" and row.state in snapshot_store.MANAGED_STATES
-        if record.try_of(row.operation_id or "")
-    }
-    way_back = next((order_id for order_id in _ways_back(record) if order_id in rows), None)
-    if way_back is None:  # a part of the way is better than none
-        return
-    for order_id, row in rows.items():
-        if order_id != way_back:
-            expires_at = last_expires_at if order_id == target.orders.patch else run.now
+    for row in _snapshots(run, target):
+        if row.id != kept.id:
+            expires_at = last_expires_at if row.operation_id == target.orders.patch else run.now
             snapshot_store.put(run.tx, replace(row, expires_at=expires_at), known=True)
-
-
-def _ways_back(record: SearchRecord) -> list[str]:
-    """Return the tries that began with the packages from before the run, newest first: that discards the least data."""
-    found: list[str] = []
-    for one in record.tries:
-        if one in record.kept:
-            return [one.order_id, *found]
-        if one.is_rolled_back:
-            found.insert(0, one.order_id)
-    return found
