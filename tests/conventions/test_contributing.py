@@ -1,4 +1,4 @@
-"""The example "Add a kind of order" in CONTRIBUTING.md works as it is written."""
+"""A kind of order and an option of a patch can be added as CONTRIBUTING.md says."""
 
 import re
 import shutil
@@ -9,6 +9,9 @@ from textwrap import dedent
 
 import pytest
 
+from nanny_ops.control.rollouts.plan import Plan
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.rollout import RolloutRequest
 from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.process
@@ -33,3 +36,53 @@ def test_a_kind_of_order_is_added_by_its_steps(tmp_path: Path) -> None:
     ran = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=300, check=False)
     assert ran.returncode == 0, ran.stdout + ran.stderr
     assert "2 passed" in ran.stdout
+
+
+COLLECTION = "ansible/collections/ansible_collections/nanny/ops/plugins"
+#: File -> a text in it, and what a new flag adds before that.
+NEW_FLAG = {
+    "nanny_ops/protocol/patch_order.py": (
+        "    dist_upgrade: ",
+        """    trim: Annotated[bool, Option(
+        since=(9, 0), feature=REHEARSAL, careful="the trim", words=("updates", "disks are trimmed"), help="Trim."
+    )] = False\n""",
+    ),
+    "nanny_ops/machine/interface/plan.py": ("    protect: ", "    trim: bool = False\n"),
+    f"{COLLECTION}/module_utils/terms.py": ('    "dist_upgrade": ', '    "trim": {"type": "bool"},\n'),
+    f"{COLLECTION}/doc_fragments/patch.py": ("  dist_upgrade:", "  trim:\n    description: Trim.\n    type: bool\n"),
+}
+USE_OF_FLAG = """
+import sys
+sys.path.insert(0, "ansible/collections")
+from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS
+from nanny_ops.cli.operator.schedules.schedule_option import given_terms
+from nanny_ops.control.patching import options
+from nanny_ops.control.rollouts.plan import Plan
+from nanny_ops.machine.interface.plan import FROM_ORDER
+from nanny_ops.protocol.logic import careful, newer_fields, schedule_words
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.rollout import RolloutRequest
+from nanny_ops.protocol.schedule import ScheduleRequest
+
+policy = PatchTerms(mode="apply", **given_terms({"trim": True})["policy"])
+assert "disks are trimmed" in schedule_words.settings(ScheduleRequest(name="", window="", policy=policy))["updates"]
+assert options.needed(policy, "lxc:100")
+assert careful.schedule({})["policy"]["trim"]
+assert newer_fields.to_create("/api/patches", {"trim": False}) == {}
+assert "trim" in FROM_ORDER
+assert "trim" in CALLS["place patch"].sends
+print(Plan(RolloutRequest(policy=PatchTerms(mode="apply")), [], [], []).digest())
+"""
+
+
+def test_a_flag_is_added_in_four_files_and_changes_no_hash(tmp_path: Path) -> None:
+    for folder in ("nanny_ops", COLLECTION):
+        shutil.copytree(ROOT / folder, tmp_path / folder)
+    for name, (before, added) in NEW_FLAG.items():
+        text = (tmp_path / name).read_text()
+        assert before in text, name
+        (tmp_path / name).write_text(text.replace(before, added + before, 1))
+    argv = [sys.executable, "-c", USE_OF_FLAG]
+    ran = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=300, check=False)
+    assert ran.returncode == 0, ran.stderr
+    assert ran.stdout.strip() == Plan(RolloutRequest(policy=PatchTerms(mode="apply")), [], [], []).digest()

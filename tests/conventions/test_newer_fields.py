@@ -9,6 +9,7 @@ from ansible_collections.nanny.ops.plugins.modules.schedule import MAINTENANCE, 
 import nanny_ops
 from nanny_ops.control.http import user_agent
 from nanny_ops.protocol.logic import careful, newer_fields
+from nanny_ops.protocol.option import Release
 from tests.support import request_fields
 
 #: No client has a default for these: another way to give a schedule's time or a URL, a rollback, a second factor.
@@ -19,7 +20,7 @@ class Gained(NamedTuple):
     method: str
     route: str
     path: list[str]
-    since: newer_fields.Release
+    since: Release
     default: Any
 
 

@@ -2,7 +2,7 @@
 
 import uuid
 from dataclasses import asdict, dataclass, fields, replace
-from typing import Annotated, Any, get_args
+from typing import Annotated, Any, TypeVar, get_args
 
 import typer
 
@@ -25,7 +25,7 @@ from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
-from nanny_ops.protocol.patch_order import DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
+from nanny_ops.protocol.patch_order import DECLARED, DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
 
 TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
 Words = list[str] | None
@@ -40,15 +40,26 @@ UPDATERS_HELP = "Also run the updaters of applications, such as community-script
 OUTSIDE_DATA_HELP = "Update this project or application despite data outside the snapshot; no rollback then."
 #: The selection of --cve without any other.
 EVERY_KIND = {"kinds": ["host", "lxc", "qemu"]}
+#: The flags that their declarations add to the command, with their help.
+FLAGS = {name: option.help for name, option in DECLARED.items() if option.help}
 #: Options whose names and values are those of the order.
 PASSED_THROUGH = (
     "security_only", "script_args", "expires_at", "dist_upgrade", "autoremove", "conffiles", "repair", "protect",
     "backup_storage", "rollback", "snapshot_keep", "start_stopped", "restart_services", "rehearse", "keep_backups",
-    "undo_losses",
+    *FLAGS,
 )  # fmt: skip
+T = TypeVar("T")
+
+
+def _with_flags(options: type[T]) -> type[T]:
+    for name, text in FLAGS.items():
+        options.__annotations__[name] = Annotated[bool, typer.Option(help=text, rich_help_panel=SAFETY_PANEL)]
+        setattr(options, name, False)
+    return options
 
 
 @dataclass(frozen=True, kw_only=True)
+@_with_flags
 class RawOptions:
     """Every option of the command, as typed."""
 
@@ -193,9 +204,6 @@ class RawOptions:
     ] = False
     restart_services: Annotated[
         bool, typer.Option(help="Restart services that use replaced files.", rich_help_panel=SAFETY_PANEL)
-    ] = False
-    undo_losses: Annotated[
-        bool, typer.Option(help="Also roll back for a lost function, such as a page.", rich_help_panel=SAFETY_PANEL)
     ] = False
     restart_except: Annotated[
         Words, typer.Option(help="Services not to restart; 'postgresql*' is a pattern.", rich_help_panel=SAFETY_PANEL)

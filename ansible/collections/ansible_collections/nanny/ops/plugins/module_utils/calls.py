@@ -9,48 +9,14 @@ from __future__ import annotations
 
 from collections import namedtuple
 
+from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
+
 #: One call. ``query`` and ``sends`` are the names that may be sent, ``reads`` the fields of a response (for a list, of
 #: an item) that plugins use; all others are passed on unchanged.
 Call = namedtuple("Call", ["method", "path", "query", "sends", "reads"])
 
 #: Fields of a patch order, besides the agent and the guest.
-ORDER = (
-    "mode",
-    "as_shown",
-    "script_id",
-    "script_args",
-    "exclude",
-    "only",
-    "include_held",
-    "ignore_exclusion",
-    "security_only",
-    "cves",
-    "timeout_seconds",
-    "expires_at",
-    "dist_upgrade",
-    "autoremove",
-    "conffiles",
-    "repair",
-    "lock_timeout_seconds",
-    "protect",
-    "backup_max_age_hours",
-    "backup_storage",
-    "keep_backups",
-    "undo_losses",
-    "rollback",
-    "snapshot_keep",
-    "snapshot_max_age_hours",
-    "start_stopped",
-    "rehearse",
-    "restart_services",
-    "restart_except",
-    "update_images",
-    "run_updaters",
-    "accept_outside_data",
-    "bake_seconds",
-    "hooks",
-    "probes",
-)
+ORDER = tuple(name for name in TERMS if name != "reason")  # only a reboot has a reason
 #: Fields of a window, those that schedules and rollouts share, and all of each.
 WINDOW = (
     "name",
