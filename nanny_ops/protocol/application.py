@@ -105,6 +105,8 @@ class Project:
     reason: Sentence = ""
     services: Annotated[list[Service], MaxLen(MAX_SERVICES)] = field(default_factory=list)
     outside: Annotated[list[OutsideData], MaxLen(MAX_ITEMS)] = field(default_factory=list)
+    #: Whether Portainer has started it; agents before 0.7.0 do not say.
+    in_portainer: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -194,15 +196,18 @@ class ImagePlan:
     #: IDs of images that earlier orders have replaced, and that no snapshot waits for.
     remove: list[str] = field(default_factory=list)
     #: The agent fills these in from the order: whether it applies ``update_images``, the patterns of images among
-    #: its exclusions, and ``accept_outside_data``.
+    #: its exclusions, ``accept_outside_data`` and ``portainer_stacks``.
     update: bool = False
     held: list[str] = field(default_factory=list)
     accepted: list[str] = field(default_factory=list)
+    portainer_stacks: bool = False
 
     def choose(self, project: Project, service: Service) -> Choice:
         """Return what happens to a service."""
         if why := service.opt_out or project.why or service.why:
             return Choice(why)
+        if project.in_portainer and not self.portainer_stacks:
+            return Choice("portainer")
         if not service.running:
             return Choice("stopped")
         if any(image_name.matches(service.image, pattern) for pattern in self.held):

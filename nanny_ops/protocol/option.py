@@ -1,5 +1,6 @@
 """What all parts of nanny-ops need to know of an option. It stands beside the option's field, in ``Annotated``."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal
 
@@ -20,7 +21,13 @@ class Option:
     feature: str = ""
     #: If a careful schedule has it: what the preview of a schedule that lacks it calls it.
     careful: str = ""
+    #: The flag without which it has no effect, and is therefore neither named nor missed.
+    only_with: str = ""
     #: The line of a schedule's description that names it, and its words there. Otherwise it gets a line of its own.
     words: tuple[Line, str] | None = None
     #: With a help text it becomes ``--name/--no-name`` of ``patch run``, ``rollout`` and ``schedule``.
     help: str = ""
+
+    def matters(self, policy: Mapping[str, object]) -> bool:
+        """Return whether it would have an effect among these options."""
+        return not self.only_with or bool(policy[self.only_with])

@@ -133,6 +133,17 @@ class PatchOptions:
     #: they are named, and then without an automatic rollback.
     update_images: Annotated[bool, Option(since=(0, 3))] = False
     accept_outside_data: Annotated[list[Word], MaxLen(100), Option(since=(0, 3))] = field(default_factory=list)
+    #: With ``update_images``: also update the stacks of Portainer, which are otherwise only listed.
+    portainer_stacks: Annotated[
+        bool,
+        Option(
+            since=(0, 7),
+            careful="updates of Portainer's stacks",
+            only_with="update_images",
+            words=("updates", "Portainer's stacks are updated"),
+            help="With --images, also update Portainer's stacks.",
+        ),
+    ] = False
     #: Also run the updaters of the guest's applications; without a snapshot only those that ``accept_outside_data``
     #: names.
     run_updaters: Annotated[bool, Option(since=(0, 5))] = False

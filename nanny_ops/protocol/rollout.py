@@ -10,7 +10,7 @@ from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.image_name import as_package, short
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, Word, Words
-from nanny_ops.protocol.patch_order import UntestedRule
+from nanny_ops.protocol.patch_order import DECLARED, UntestedRule
 from nanny_ops.protocol.reboot import MAX_TIMEOUT, MIN_TIMEOUT
 from nanny_ops.protocol.updater import as_package as application_name
 from nanny_ops.protocol.verdict import HaltOn, TargetVerdict
@@ -131,7 +131,7 @@ class RolloutTerms:
         """Return the mode, the reboot rule and each option that differs from its default, for people."""
         usual, parts = asdict(PatchTerms(mode=self.policy.mode)), [self.policy.mode, f"reboot {self.reboot}"]
         for name, value in asdict(self.policy).items():
-            if value != usual[name]:
+            if value != usual[name] and (name not in DECLARED or DECLARED[name].matters(vars(self.policy))):
                 parts.append(name.replace("_", " ") + ("" if value is True else f" {_describe(value)}"))
         if self.versions == "tested":
             parts.append(f"tested versions (if gone {self.if_gone}, if untested {self.if_untested})")

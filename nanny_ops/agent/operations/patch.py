@@ -248,7 +248,13 @@ def _images(record: PatchRecord) -> ImagePlan | None:
     if record.images is None:
         return None
     held, update = [name for name in record.exclude if is_image(name)], record.update_images and record.mode == "apply"
-    return replace(record.images, update=update, held=held, accepted=record.accept_outside_data)
+    return replace(
+        record.images,
+        update=update,
+        held=held,
+        accepted=record.accept_outside_data,
+        portainer_stacks=update and record.portainer_stacks,
+    )
 
 
 def _runs_updaters(record: PatchRecord, target: str) -> bool:

@@ -88,6 +88,8 @@ def warnings(tx: Tx, terms: PatchOptions, agent: Agent, place: tuple[str, str]) 
         if project.why:
             subject = f"The project {project.name} is" if project.name else "Some containers are"
             yield f"{subject} left: {WHY_LEFT.get(project.why, project.why)}. {project.reason}".strip()
+        elif project.in_portainer and not terms.portainer_stacks:
+            yield f"The stack {project.name} is left to Portainer. To update it, give --portainer-stacks."
         elif data and project.name in terms.accept_outside_data:
             risk = "After its update, the guest is not rolled back automatically."
             yield f"The project {project.name} has data outside the snapshot: {data}. {risk}"

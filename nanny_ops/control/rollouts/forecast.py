@@ -201,7 +201,8 @@ class Planner:
         if known.images is None or machine.agent is None or image.obstacle(self._tx, machine.agent):
             return []
         guest = Guest.of(self._tx, known)
-        plan = image_limit.narrow(ImagePlan(), self._terms, guest, self._start, None)
+        plan = ImagePlan(portainer_stacks=self._terms.policy.portainer_stacks)
+        plan = image_limit.narrow(plan, self._terms, guest, self._start, None)
         plan = withholding.of_images(plan, self._suspects, machine.place)
         return list(image_limit.forecast(plan, guest, self._excluded(machine), self._terms.policy.accept_outside_data))
 

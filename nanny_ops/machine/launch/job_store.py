@@ -217,14 +217,21 @@ def _written(job: Job) -> bytes:
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]
+    _shorten_script_job(job, order)
+    return json.dumps(order, sort_keys=True).encode()
+
+
+def _shorten_script_job(job: ScriptJob, order: dict[str, Any]) -> None:
+    """Remove those later fields that have their defaults."""
     if job.plan is not None:
         _shorten_plan(order["plan"])
     if job.output == "packages":
         del order["output"]
+    if job.images is not None and not job.images.portainer_stacks:
+        del order["images"]["portainer_stacks"]
     for name in ("images", "updaters", "reads_connections", "client"):
         if not order[name]:
             del order[name]
-    return json.dumps(order, sort_keys=True).encode()
 
 
 def _shorten_plan(plan: dict[str, Any]) -> None:

@@ -114,6 +114,8 @@ def by_hand(
         "halt_on": "outcome",
         "by_hand": True,
     }
+    if given.get("update_images"):  # its plan names the stacks
+        request["policy"] = {"portainer_stacks": True, **given}
     request["rings"] = [ring_by_hand(len(names))]
     if not reboots:
         request["reboot"] = "never"
@@ -168,7 +170,7 @@ def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
     if not own["restart_services"]:
         found["restart_services"] = True
     for name in SCHEDULE_POLICY:
-        if name in usual["policy"] and not own[name]:
+        if name in usual["policy"] and not own[name] and DECLARED[name].matters(own):
             found[name] = True
     return found | {name: usual[name] for name, plain in _PLAIN.items() if name in usual and stored[name] == plain}
 

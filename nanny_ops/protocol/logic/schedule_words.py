@@ -174,7 +174,8 @@ def _updates(policy: PatchTerms) -> str:
 
 def _flags(policy: PatchTerms, line: Line) -> str:
     """Return the clauses that the flags of a policy add to a line."""
-    declared = [option.words for name, option in DECLARED.items() if option.words and getattr(policy, name)]
+    active = [option for name, option in DECLARED.items() if getattr(policy, name) and option.matters(vars(policy))]
+    declared = [option.words for option in active if option.words]
     return "".join(f"; {words}" for own_line, words in declared if own_line == line)
 
 

@@ -48,7 +48,7 @@ def order(guest: DockerGuest, script: str = "echo '[]'", plan: Plan = PLAN, **im
         dry_run=False,
         output_cap=1 << 20,
         plan=plan,
-        images=replace(ImagePlan(update=True), **images),
+        images=replace(ImagePlan(update=True, portainer_stacks=True), **images),
     )
 
 

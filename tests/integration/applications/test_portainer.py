@@ -39,6 +39,7 @@ def test_a_stack_keeps_its_variables_and_its_relative_mount_through_two_updates(
     deploy(guest, 7, "wiki", "wiki/compose.yml")
     guest.sh("docker exec wiki-app-1 touch /files/kept")
     before, its_files = node.containers(), guest.sh(ITS_FILES)
+    assert whys(node.patch(plan=Plan(), portainer_stacks=False))["app"] == "portainer"
     for version in ("2", "3"):
         guest.registry.push("app:latest", f"echo {version} $WHO $TOKEN $(ls /files); {STAYS}")
         result = node.patch(plan=Plan())

@@ -83,7 +83,12 @@ def _projects(target: Target, found: Found, compose_version: str) -> list[Projec
         if not why and not compose_version:
             why, reason = _without_compose(files)
         outside = dict.fromkeys(data for item in files.containers if item.is_running for data in mounted.outside(item))
-        project = Project(name=plain(name)[:255], directory=plain(files.labelled.directory)[:1024], why=why)
+        project = Project(
+            name=plain(name)[:255],
+            directory=plain(files.labelled.directory)[:1024],
+            why=why,
+            in_portainer=any(map(portainer.has_started, files.containers)),
+        )
         services = _services(found, files.containers)
         projects.append(replace(project, reason=reason, services=services, outside=list(islice(outside, MAX_ITEMS))))
     return projects

@@ -387,6 +387,13 @@ def test_images_are_updated_only_if_the_policy_allows_that_and_are_always_watche
     assert (job.images.update, [probe.kind for probe in job.plan.probes]) == (True, ["services"])
 
 
+@pytest.mark.parametrize("stacks", [True, False])
+def test_a_job_updates_portainers_stacks_only_if_its_order_says_so(bench: Bench, stacks: bool) -> None:
+    bench.policy = Policy(images=True)
+    bench.run(mode="apply", update_images=True, portainer_stacks=stacks, images={}, lxc_id="lxc-100", vmid="100")
+    assert bench.machine.started[0].images.portainer_stacks is stacks
+
+
 def test_updaters_run_only_if_the_policy_allows_that_and_are_always_watched(bench: Bench) -> None:
     order = {"mode": "apply", "run_updaters": True, "updaters": {}, "lxc_id": "lxc-100", "vmid": "100"}
     assert bench.refusal(**order) is Outcome.REFUSED

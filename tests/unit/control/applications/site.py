@@ -55,6 +55,7 @@ class Site:
         report, outcome = PatchReport(applications=Applications()), "nothing_to_do"
         if record.images is not None and name in self.runs:
             plan = replace(record.images, held=record.exclude, accepted=record.accept_outside_data)
+            plan = replace(plan, portainer_stacks=record.portainer_stacks)
             if record.update_images and job.kind == "apply":
                 report, outcome = self._update(job, plan)
             report = replace(report, applications=None if report.rolled_back else self._applications(name, plan))

@@ -62,6 +62,7 @@ TERMS = {
     "restart_services": {"type": "bool"},
     "restart_except": {"type": "list", "elements": "str"},
     "update_images": {"type": "bool"},
+    "portainer_stacks": {"type": "bool"},
     "run_updaters": {"type": "bool"},
     "accept_outside_data": {"type": "list", "elements": "str"},
     "bake_seconds": {"type": "int"},
