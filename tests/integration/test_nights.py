@@ -57,7 +57,7 @@ def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> 
     monkeypatch.setitem(step_end.TABLE, end, step_end.TABLE[end]._replace(next=follows))
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 17, 30, 52))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 17, 30, 52))])
 def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
     assert played(draw(seed), next_night=True).broken == []
 

@@ -26,7 +26,7 @@ from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.notifier import Notifier
 from nanny_ops.control.notifications.sender import Endpoint
 from nanny_ops.control.orders.driver import Driver
-from nanny_ops.control.patching import scheduled_scan
+from nanny_ops.control.patching import prune, scheduled_scan
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.lab.pve.state.guest import Guest
@@ -88,7 +88,9 @@ class Plane:
         self.database.write_now(write)
 
     def has_work(self) -> bool:
-        """Return whether an agent has an open order; this only decides how long a night is played."""
+        """Return whether an order is open or a snapshot has expired; this only decides how long a night is played."""
+        if self.database.read_now(lambda tx: prune.is_due(tx, self.stage.plane_time())):
+            return True
         return bool(self.database.read_now(lambda tx: tx.connection.execute(_OPEN).scalar()))
 
     def start(self) -> None:
