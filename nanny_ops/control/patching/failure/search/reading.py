@@ -50,7 +50,7 @@ def limits(tx: Tx, patch: StoredOrder, reports: Sequence[PatchReport], search: S
     )
     if found.spares_guest:
         return found
-    return replace(found, max_failures=max(MAX_FAILURES, RUNS * terms.max_rollbacks))
+    return replace(found, max_failures=max(MAX_FAILURES, RUNS * rollbacks))
 
 
 def with_current_limits(tx: Tx, place: Place, search: Search) -> Search:
