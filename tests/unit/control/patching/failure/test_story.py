@@ -8,7 +8,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.proxmox import snapshots
+from nanny_ops.control.db.tables.proxmox import guests, snapshots
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.store.failure_history_store import KEY
@@ -54,7 +54,7 @@ def test_the_story_of_a_rollback_ends_with_a_newer_version(sim: TroubledFleet, f
     assert record(fleet).story is None
 
 
-@pytest.mark.parametrize("end", ["used", "removed"])
+@pytest.mark.parametrize("end", ["used", "used in Proxmox VE", "removed"])
 def test_the_next_step_names_a_snapshot_only_while_that_helps(sim: TroubledFleet, fleet: TestClient, end: str) -> None:
     sim.leave("shop", "needs_repair")
     (snapshot,) = sim.guests["shop"].kept
@@ -63,6 +63,9 @@ def test_the_next_step_names_a_snapshot_only_while_that_helps(sim: TroubledFleet
     assert told.way_back in told.next_step
     if end == "used":
         sim.roll_back("shop")
+    elif end == "used in Proxmox VE":
+        body = {"last_tasks": {"rolled_back_at": int(sim.now.timestamp())}}
+        sim.database.write_now(lambda tx: tx.connection.execute(guests.update().values(body=body)))
     else:
         sim.database.write_now(lambda tx: tx.connection.execute(snapshots.update().values(state="removed")))
     told = record(fleet).story
