@@ -30,7 +30,7 @@ HEADING = "Held back"
 #: What follows a halt, in place of the advice to resume.
 GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
 UNTIL_NEWER = "A newer version is installed as soon as there is one."
-UNTIL_REPAIRED = "It gets no updates until you repair it, which each run checks, or roll it back."
+UNTIL_REPAIRED = "It gets no updates until you repair it, which each run checks."
 RELEASE_FIXES = "Release each security fix that was not the reason for the rollback."
 HOLDS = "/console/holds"
 
