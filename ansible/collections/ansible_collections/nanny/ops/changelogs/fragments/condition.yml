@@ -1,4 +1,4 @@
 ---
 minor_changes:
-  - fleet inventory - hosts have ``nanny.condition`` and ``nanny.story``, and groups such as ``nanny_condition_needs_repair``.
+  - fleet inventory - hosts have ``nanny.condition`` and ``nanny.story``, and a group for each condition.
   - guest_info - new module that lists guests with their condition and story.
