@@ -10,6 +10,8 @@ _Name = Annotated[str, MaxLen(255)]
 
 #: Connections in a report, clients that are checked for one server, and services that are restarted in one client.
 MAX_CONNECTIONS, MAX_CLIENTS, MAX_RESTARTS = 200, 25, 10
+#: The kind of a server's loss that is the failure of a client.
+CLIENT = "client"
 #: MQTT, AMQP and NATS, whose clients stay connected.
 BROKER_PORTS = frozenset({1883, 8883, 5671, 5672, 4222})
 #: Those, and the usual ports of databases, directories and file servers.

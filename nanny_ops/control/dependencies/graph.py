@@ -47,14 +47,19 @@ class Graph:
                     self._vital.add((use.client, use.server))
 
     @classmethod
-    def of_team(cls, tx: Tx, team_id: str, now: datetime) -> Self:
-        """Read the links of a team; one between clusters counts only if both ends have seen it."""
+    def of_team(cls, tx: Tx, team_id: str, now: datetime, *, open_after: datetime | None = None) -> Self:
+        """Read the links of a team; one between clusters counts only if both ends have seen it.
+
+        With ``open_after``, only connections count that were seen open after that time.
+        """
         stored = store.links(tx, team_id)
         places = store.places(tx, team_id) if stored else {}
         present = set(places.values())
         seen: list[tuple[Use, links.Link]] = []
         for own in present.intersection(stored):
             for link in links.current(stored[own], now):
+                if open_after and not (link.is_open and link.seen_at > open_after):
+                    continue
                 if (other := places.get(link.guest_id, own)) != own:
                     client, server = (other, own) if link.is_inbound else (own, other)
                     seen.append((Use(client, server, link.port, link.is_open), link))

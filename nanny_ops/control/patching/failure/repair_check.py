@@ -8,7 +8,8 @@ import msgspec
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.dependencies.graph import Graph
+from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline, status_update
@@ -21,6 +22,7 @@ from nanny_ops.control.patching.package import GONE
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store, patch_store
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, WATCH
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -78,9 +80,21 @@ def _is_shown(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
         return False
     is_as_before = report.watch is not None and report.watch.result == "healthy"
     is_back = damage.has_abilities_back(report) if damage.abilities and damage.needs_comparison else damage.is_visible
-    if (is_back or is_as_before) and damage.passes_own_probes(report):
+    if (is_back or is_as_before) and damage.passes_own_probes(report) and _has_clients_back(tx, damage, check):
         return True
     return _was_rolled_back(tx, damage, check) or _is_behind_patch(tx, damage, check)
+
+
+def _has_clients_back(tx: Tx, damage: Damage, check: StoredOrder) -> bool:
+    """Return whether each client that the patch has broken was seen connected to the target since."""
+    if not damage.failed_clients:
+        return True
+    graph = Graph.of_team(tx, check.team_id, check.created_at, open_after=damage.since)
+    connected = set()
+    for scope, target in graph.clients(status_update.place(tx, check)):
+        if guest := proxmox_store.known_guest(tx, scope, int(target_key.parse(target).vmid)):
+            connected.add(guest.name)
+    return connected.issuperset(damage.failed_clients)
 
 
 def _stays_unknown(damage: Damage, orders: Iterable[StoredOrder]) -> bool:

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any, Self
 
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.protocol.dependency import CLIENT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import Abilities, PatchReport, ServiceChange
@@ -29,6 +30,8 @@ class Damage:
     excused: list[str] = field(default_factory=list)
     #: The names of the services, ports and pages that were lost; empty if a release before 0.6.0 has stored it.
     lost: list[str] = field(default_factory=list)
+    #: The names of the guests that have failed as its clients; no look at the target itself shows their repair.
+    failed_clients: list[str] = field(default_factory=list)
     #: The abilities that went with the losses; empty unless they can take the place of a comparison for all of them.
     abilities: Abilities = field(default_factory=dict)
     #: The names of the admin's own probes that have failed, and then all of theirs that a dry run can repeat.
@@ -61,6 +64,7 @@ class Damage:
             is_visible=not lost or (bool(probes) and _UNSEEN.isdisjoint(change.how for change in lost)),
             excused=sorted(excused),
             lost=sorted({change.name for change in lost}),
+            failed_clients=sorted({change.name for change in lost if change.kind == CLIENT}),
             abilities=abilities if all(change.name in abilities or _is_probed(change) for change in lost) else {},
             failed_probes=failed if any(probe.kind != health.SERVICES for probe in ordered) else [],
             own_probes=[probe for probe in ordered if failed and probe.kind in STATELESS],
@@ -95,6 +99,7 @@ class Damage:
             probes=[*self.probes, *(probe for probe in later.probes if probe not in self.probes)][:MAX_PROBES],
             is_visible=self.is_visible and later.is_visible,
             lost=sorted({*self.lost, *later.lost}),
+            failed_clients=sorted({*self.failed_clients, *later.failed_clients}),
             abilities=_merged([self.abilities, later.abilities]) if are_complete else {},
             failed_probes=sorted({*self.failed_probes, *later.failed_probes}),
             own_probes=[*self.own_probes, *(probe for probe in later.own_probes if probe not in self.own_probes)],

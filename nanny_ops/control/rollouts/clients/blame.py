@@ -14,12 +14,9 @@ from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import client_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_RESTARTS, ClientResult
+from nanny_ops.protocol.dependency import CLIENT, MAX_CLIENTS, MAX_RESTARTS, ClientResult
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch_report import MAX_STEPS, ServiceChange, Watch
-
-#: The kind of a server's loss.
-CLIENT = "client"
 
 
 def record(run: Run, target: Target, order: StoredOrder, checks: Sequence[StoredOrder]) -> None:

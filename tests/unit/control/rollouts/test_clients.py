@@ -185,3 +185,15 @@ def test_the_client_of_a_broken_database_is_not_patched(sim: SimulatedFleet) -> 
     key = night(sim, rings=[{"max_failures": 1}], select={"names": ["test", "db"]})
     assert sim.begun() == ["db"]
     assert "It uses db" in sim.targets(key)["test"].reason
+
+
+@pytest.mark.parametrize(("connected", "state"), [("mail", "needs_repair"), ("test", "works")])
+def test_a_server_that_broke_its_client_is_repaired_only_when_that_client_is_connected(
+    sim: SimulatedFleet, connected: str, state: str
+) -> None:
+    learn(sim, test="db")
+    night(sim, lambda: "broken", policy=POLICY | {"undo_losses": False}, select={"names": ["db"]})
+    sim.machines["db"].packages = {}
+    learn(sim, **{connected: "db"})
+    key = night(sim, select={"names": ["db"]}, after_failure="continue")
+    assert sim.targets(key)["db"].condition.state == state
