@@ -1,4 +1,4 @@
-"""Drop Debian's fetched ends of support, which may be those of the paid Extended LTS.
+"""Drop Debian's fetched ends of support that are those of the paid Extended LTS.
 
 The built-in dates hold until the feed brings a changed file.
 """
@@ -10,11 +10,15 @@ revision = "0059"
 down_revision = "0058"
 branch_labels = None
 depends_on = None
+#: Release -> the year in which its free support ends. The paid support lasts for five more.
+FREE_UNTIL = {"8": 2020, "9": 2022, "10": 2024, "11": 2026, "12": 2028, "13": 2030}
 
 
 def upgrade() -> None:
-    ends = sa.table("support_ends", sa.column("system", sa.String))
-    op.execute(ends.delete().where(ends.c.system == "debian"))
+    ends = sa.table("support_ends", *(sa.column(name, sa.String) for name in ("system", "release", "day")))
+    for release, year in FREE_UNTIL.items():
+        is_paid = ends.c.day > f"{year + 1}-12-31"
+        op.execute(ends.delete().where(ends.c.system == "debian", ends.c.release == release, is_paid))
 
 
 def downgrade() -> None:
