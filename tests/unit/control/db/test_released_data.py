@@ -99,10 +99,13 @@ def test_the_data_of_a_release_is_migrated_whole(version: str, tmp_path: Path) -
 
 
 @pytest.mark.postgres
-def test_the_data_of_the_last_release_is_migrated_whole_on_postgres(postgres_url: str, tmp_path: Path) -> None:
-    with closing(data_of(LAST_RELEASE, tmp_path)) as source, closing(Database(emptied(postgres_url))) as database:
+@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"notification_targets"})])
+def test_the_data_of_a_recent_release_is_migrated_whole_on_postgres(
+    version: str, empty: set[str], postgres_url: str, tmp_path: Path
+) -> None:
+    with closing(data_of(version, tmp_path)) as source, closing(Database(emptied(postgres_url))) as database:
         copy_to_postgres(source, database)
-        assert {name for name, _ in ids_of(database)} == set(KEPT)
+        assert {name for name, _ in ids_of(database)} == set(KEPT) - empty
         assert migrate_and_show_orders(database)
 
 
