@@ -149,9 +149,12 @@ def test_the_patch_playbook_reaches_the_control_plane_of_the_inventory(
     assert '"status": 422' in done.stdout, done.stdout
 
 
-@pytest.mark.parametrize("way", [(), ("-v", "-e", "careful=true")])
+@pytest.mark.parametrize(
+    ("way", "reason"),
+    [((), "web1002 is left alone"), (("-v", "-e", "careful=true"), "web1002 is left out: It is left alone")],
+)
 def test_an_excluded_guest_does_not_end_the_patch_playbook(
-    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...]
+    ansible: Ansible, admin: httpx.Client, fleet: Agent, tmp_path: Path, way: tuple[str, ...], reason: str
 ) -> None:
     file = tmp_path / "nanny.yml"
     file.write_text(json.dumps({"plugin": "nanny.ops.fleet", "url": ansible.url}))
@@ -161,7 +164,7 @@ def test_an_excluded_guest_does_not_end_the_patch_playbook(
     options = ["-i", str(file), "--limit", "web1002", *way]
     done = ansible.program("ansible-playbook", str(ROOT / "playbooks/patch.yml"), *options)
     admin.delete(exclusion).raise_for_status()
-    assert "web1002 is left alone" in done.stdout, done.stdout
+    assert reason in done.stdout, done.stdout
     assert done.returncode == 0
 
 
