@@ -1,3 +1,3 @@
 ---
 bugfixes:
-  - patch role - a full upgrade with apt also installs the new packages that apt's own upgrade adds, such as a new Essential package.
+  - patch role - a full upgrade with apt also installs the new packages that apt's own upgrade adds.
