@@ -83,6 +83,7 @@ jobs:
           - assistant
           - api
           - vm-kernel
+          - automation
     steps:
       - *git
       - *checkout
