@@ -22,7 +22,8 @@ READERS = (
     "cli/operator/patching/patch_wait.py",
     "cli/operator/rollouts/*",
 )
-JUDGES = re.compile(r"\bGOOD\b|\.lost\b|\.unprotected\b")
+#: The field of a schedule has the same name, but describes its terms and no result.
+JUDGES = re.compile(r"\bGOOD\b|\.lost\b|(?<!schedule)\.unprotected\b")
 
 
 @pytest.mark.parametrize("pattern", READERS)

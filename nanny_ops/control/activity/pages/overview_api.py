@@ -41,7 +41,9 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             rolled_back=fleet.rolled_back,
             next_runs=sorted(runs, key=lambda run: run.start),
             paused=[schedule.name for schedule in fleet.schedules if schedule.state == "paused"],
-            unprotected_schedules=[one.name for one in fleet.schedules if one.unprotected and one.state != "finished"],
+            unprotected_schedules=[
+                schedule.name for schedule in fleet.schedules if schedule.unprotected and schedule.state != "finished"
+            ],
             left_alone=kept_by.names(guests.left_alone),
         )
 

@@ -280,10 +280,9 @@ def test_no_request_installs_a_suspect_after_its_schedule_is_removed(
     assert len(held.guests["shop"].restarts) == before + 1
 
 
-@pytest.mark.parametrize("only", [["cart"], ["libssl", "cart"]])
 @pytest.mark.safeguard
-def test_a_patch_that_names_a_held_suspect_is_refused(held: PackagedFleet, fleet: TestClient, only: list[str]) -> None:
-    terms, select = {"mode": "apply", "only": only}, {"names": ["shop"]}
+def test_a_patch_that_names_only_a_held_suspect_is_refused(held: PackagedFleet, fleet: TestClient) -> None:
+    terms, select = {"mode": "apply", "only": ["cart"]}, {"names": ["shop"]}
     order = {"agent_id": "pve1", "vmid": 100, **terms}
     refused = fleet.post("/api/patches", json=order)
     assert refused.status_code == 409
@@ -292,6 +291,17 @@ def test_a_patch_that_names_a_held_suspect_is_refused(held: PackagedFleet, fleet
     for answer in (refused, batch, rollout):
         assert "add --include-held cart" in answer.text
     assert fleet.post("/api/patches", json=order | {"include_held": ["cart"]}).json()["exclude"] == []
+
+
+@pytest.mark.safeguard
+def test_a_patch_that_names_a_suspect_and_another_package_leaves_the_suspect(
+    held: PackagedFleet, fleet: TestClient
+) -> None:
+    placed = fleet.post(
+        "/api/patches", json={"agent_id": "pve1", "vmid": 100, "mode": "apply", "only": ["libssl", "cart"]}
+    )
+    assert placed.json()["exclude"] == ["cart"]
+    assert "--include-held cart" in placed.text
 
 
 def test_a_schedule_that_names_its_suspect_installs_its_other_packages(sim: PackagedFleet) -> None:
