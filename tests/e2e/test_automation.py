@@ -111,6 +111,9 @@ def api(site: Site, *, rolls_back: bool) -> tuple[int, str]:
     need_program("curl")
     need_program("jq")
     script = block("## The API")
+    code, refusal = site.run(f". ~/.nanny-env\n{script.replace('careful', 'carefull')}")
+    assert code != 0
+    assert "carefull" in refusal
     if not rolls_back:
         script = script.replace('"careful": true', '"careful": true, "policy": {"rollback": "never"}')
     return site.run(f". ~/.nanny-env\n{script}")
