@@ -24,7 +24,7 @@ from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.rollout import MAX_TARGETS, Rollout, RolloutAction, RolloutState, TargetState
 
-app = Noun("Follow, approve and stop rollouts; a schedule or 'nanny-ops patch' starts one.")
+app = Noun("Follow, approve and stop the patches of many targets.\n\nA schedule or 'nanny-ops patch' starts them.")
 COLUMNS: dict[str, Column] = {
     "rollout": "id",
     "name": "name",

@@ -170,8 +170,8 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     key = shortened(rollout.id)
     if rollout.state == "halted":
         print_lines([f"Go on: nanny-ops rollout {'|'.join(rollout.actions)} {key}"])
-    if rollout.needs_attention is not None:
-        print_lines(["Something needs attention." if rollout.needs_attention else "Nothing needs attention."])
+    if rollout.needs_attention:
+        print_lines(["Something needs attention."], err=True)
     print_lines([f"Report: nanny-ops report {key}"])
 
 

@@ -28,7 +28,7 @@ def shell(order_command: object, monkeypatch: pytest.MonkeyPatch) -> Shell:
         monkeypatch.setattr(module, "connect", order.connect)
         result = CliRunner().invoke(module.app, words, catch_exceptions=False)
         assert result.exit_code == 0, result.output
-        return result.output
+        return result.stdout if "--json" in words else result.output
 
     run("window add night --cron '0 22 * * sat' --duration 4h --time-zone Europe/Berlin --blackout 2026-02-07=Sale")
     return run
