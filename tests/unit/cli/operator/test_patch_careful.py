@@ -95,7 +95,7 @@ def test_a_watched_schedule_names_a_broken_guest(sim: TroubledFleet, fleet: Test
     fleet.post("/api/schedules", json={"name": "night", "time": "wed 02:00"}).raise_for_status()
     done = run("schedule run night --watch")
     assert done.exit_code == 1
-    assert "Something needs attention." in done.stdout
+    assert "Something needs attention." in done.stderr
     assert "Left broken: shop." in done.stderr
 
 
