@@ -27,7 +27,7 @@ CREDENTIALS = {
 
 def load(environ: Mapping[str, str], flags: Mapping[str, Any], file: Path | None = None) -> Settings:
     """Read and validate all sources. Raises SettingsError, which suggests the nearest valid name."""
-    values = {**_from_systemd(environ), **_from_file(file or _default_file(environ)), **_from_environment(environ)}
+    values = {**_from_systemd(environ), **_from_file(file or _default_file(environ)), **from_environment(environ)}
     values.update({key: value for key, value in flags.items() if value is not None})
     try:
         settings = Settings.model_validate(values)
@@ -67,7 +67,8 @@ def _from_file(file: Path | None) -> dict[str, Any]:
     return values
 
 
-def _from_environment(environ: Mapping[str, str]) -> dict[str, Any]:
+def from_environment(environ: Mapping[str, str]) -> dict[str, Any]:
+    """Return the settings that variables give. Raises SettingsError."""
     values: dict[str, Any] = {}
     names = [PREFIX + name.upper() for name in Settings.model_fields]
     names += [name + "_FILE" for name in names] + ["NANNY_CONFIG"]

@@ -187,10 +187,14 @@ def _write(content: IO[bytes], target: Path) -> str:
     return _digest(target)
 
 
+def in_directory(directory: Path) -> list[Path]:
+    """Return the backups of a directory, oldest first. Raises OSError."""
+    return sorted(path for path in directory.iterdir() if NAME.fullmatch(path.name))
+
+
 def surplus(directory: Path, keep: int) -> list[Path]:
     """Return all but the newest ``keep`` backups of a directory."""
-    found = sorted(path for path in directory.iterdir() if NAME.fullmatch(path.name))
-    return found[:-keep]
+    return in_directory(directory)[:-keep]
 
 
 def home_of(file: Path) -> bytes:

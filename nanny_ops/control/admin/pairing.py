@@ -3,7 +3,8 @@
 A new one would pass for sound, while agents are refused, no message leaves, and its backups displace the good ones.
 """
 
-from contextlib import closing
+import shlex
+from contextlib import closing, suppress
 from datetime import datetime
 from pathlib import Path
 
@@ -11,7 +12,7 @@ from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.keyring import SECRET_FILE, Keyring, find_secret
 from nanny_ops.control.accounts.store import audit_store
 from nanny_ops.control.admin import planes
-from nanny_ops.control.admin.backup import DATABASE, HOME, Kind
+from nanny_ops.control.admin.backup import DATABASE, HOME, Kind, in_directory
 from nanny_ops.control.db import schema
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.storage_fault import RESTORE
@@ -53,7 +54,7 @@ def require_database(settings: Settings) -> str:
         name = _sqlite_file(settings) if kind_of(settings) == "sqlite" else "that database_url names"
         raise DatabaseEmpty(
             f"The database {name} is missing or empty, although this control plane has had one.\n"
-            f"Restore the last backup from {settings.backup_dir}: {RESTORE}\n"
+            f"Restore the last backup from {settings.backup_dir}: {_restore_command(settings)}\n"
             f"If the database is elsewhere, correct database_url. To begin without data, move {settings.data_dir} away."
         )
     return found
@@ -82,7 +83,9 @@ def check_key(tx: Tx, settings: Settings) -> None:
             f"its data directory to {file} and leave secret_key unset, or set secret_key to the same value as there."
         )
     else:
-        advice = f"Put the key back, or restore the last backup from {settings.backup_dir}: {RESTORE}"
+        advice = (
+            f"Put the key back, or restore the last backup from {settings.backup_dir}: {_restore_command(settings)}"
+        )
     raise SettingsError(
         f"{fault}\n{advice}\nIf the key was changed on purpose or is lost for good, stop all control planes and run "
         "'nanny-ops-admin db accept-key'."
@@ -112,6 +115,13 @@ def mark_used(settings: Settings) -> None:
     mark = _mark(settings, kind_of(settings))
     if not mark.exists():
         mark.touch(mode=0o600)
+
+
+def _restore_command(settings: Settings) -> str:
+    with suppress(OSError):
+        if backups := in_directory(settings.backup_dir):
+            return f"{RESTORE} {shlex.quote(str(backups[-1]))}"
+    return f"{RESTORE} FILE"
 
 
 def _was_used(settings: Settings) -> bool:

@@ -13,8 +13,8 @@ FAULTS = {
     "25006": READ_ONLY,
     "58030": FAILING,
 }
-RESTORE = "nanny-ops-admin db restore --force FILE"
-AFTER_DAMAGE = f"Stop the control plane, and restore the last backup: {RESTORE}"
+RESTORE = "nanny-ops-admin db restore --force"
+AFTER_DAMAGE = f"Stop the control plane, and restore the last backup: {RESTORE} FILE"
 #: Free bytes below which a disk counts as full: one patch's output may not fit.
 MIN_FREE = 1024 * 1024
 

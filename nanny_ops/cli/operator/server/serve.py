@@ -72,7 +72,6 @@ def serve(
     allow_open_files()
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
-    sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
     with without_full_collections():
         # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
         from nanny_ops.control.admin import pairing
@@ -80,6 +79,7 @@ def serve(
 
         configure_logging(settings)
         pairing.require_both(settings)
+        sys.stderr.write(f"nanny-ops listens on {settings.host} port {settings.port}\n")
         app = create_app(settings)
         loaded = load_tls(uvicorn_config(app, settings), settings.tls_cert, settings.tls_key)
     tune_interpreter()

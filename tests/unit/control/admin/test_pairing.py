@@ -48,6 +48,19 @@ def test_a_lost_database_is_refused_and_its_log_stays(used: Settings, lose: Loss
     assert files(used) == before
 
 
+@pytest.mark.parametrize("lost", [FILE, "secret.key"])
+def test_the_advice_names_the_newest_backup_if_it_can(used: Settings, lost: str) -> None:
+    settings = Settings(data_dir=used.data_dir, backup_dir=used.data_dir / "my backups")
+    (used.data_dir / lost).unlink()
+    with pytest.raises(SettingsError, match="--force FILE"):
+        pairing.require_both(settings)
+    settings.backup_dir.mkdir()
+    for name in ("nanny-ops-20260102T000000Z.tar.gz", "nanny-ops-20260101T000000Z.tar.gz", "notes"):
+        (settings.backup_dir / name).touch()
+    with pytest.raises(SettingsError, match=r"--force '.*/my backups/nanny-ops-20260102T000000Z\.tar\.gz'"):
+        pairing.require_both(settings)
+
+
 def test_the_lost_database_of_an_earlier_release_is_refused(tmp_path: Path) -> None:
     assert Folders(tmp_path / "playbooks").home
     with pytest.raises(DatabaseEmpty):

@@ -4,11 +4,11 @@ import os
 import pwd
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.settings_loader import DEFAULT_FILE, load
+from nanny_ops.control.settings_loader import DEFAULT_FILE, from_environment, load
 
 SERVICE_USER = "nanny-ops"
 
@@ -30,6 +30,8 @@ class Installation:
     settings_file: Path | None = None
     #: None unless root is the caller, and another account runs the service.
     service: Account | None = None
+    #: The settings from the environment, which take precedence over any file.
+    overrides: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def credential_store(self) -> Path | None:
@@ -70,12 +72,12 @@ def find(environ: Mapping[str, str]) -> Installation:
     elif environ.get("NANNY_DATA_DIR"):  # a trial beside the installed control plane must not change that one
         file = None
     if os.geteuid() != 0:
-        return Installation(load(environ, {}), file)
+        return Installation(load(environ, {}), file, overrides=from_environment(environ))
     if store := _credential_store(file):
         environ = {"CREDENTIALS_DIRECTORY": str(store), **environ}
     settings = load(environ, {})
     account = _account(settings.data_dir, is_packaged=file == DEFAULT_FILE)
-    return Installation(settings, file, account if account.uid else None)
+    return Installation(settings, file, account if account.uid else None, from_environment(environ))
 
 
 def _credential_store(settings_file: Path | None) -> Path | None:

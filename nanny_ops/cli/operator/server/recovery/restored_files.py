@@ -61,8 +61,8 @@ def plan(installation: Installation, backup: Unpacked, *, force: bool) -> Plan:
     if not os.access(next(path for path in file.parents if path.exists()), os.W_OK):
         return _declined(f"{file.parent} cannot be written; use nanny-ops-admin")
     tls = _tls_directory(installation.settings, file)
-    present = saved_files.parse(_content(file))
-    if present and _is_origin(installation, saved, tls):
+    has_lost_settings = not saved_files.parse(_content(file)) and _content(file) != saved[SETTINGS].content
+    if not has_lost_settings and _is_origin(installation, saved, tls):
         return _for_origin(installation, saved, file, tls)
     if (tls / "ca.pem").exists() and not force:
         return _declined("this machine has a CA of its own, which --force replaces")
@@ -120,7 +120,8 @@ def _for_origin(installation: Installation, saved: Files, file: Path, tls: Path)
 
 def _for_new_machine(installation: Installation, saved: Files, file: Path, tls: Path) -> Plan:
     planned, present = Plan({**_credentials(installation, saved)}), installation.settings
-    former = _checked(saved[SETTINGS].content)
+    saved_values = saved_files.parse(saved[SETTINGS].content)
+    former = _checked(saved_values)
     changes = _adapted(former, present)
     if has_certificate := CERTIFICATE in saved and KEY in saved:
         changes |= {"tls_cert": str(tls / "cert.pem"), "tls_key": str(tls / "key.pem")}
@@ -136,14 +137,16 @@ def _for_new_machine(installation: Installation, saved: Files, file: Path, tls: 
         text = toml_edit.with_setting(text, "database_url", own_url).replace('database_url = ""', "")
     is_public = saved[SETTINGS].mode & stat.S_IROTH and not own_url
     planned.files[file] = SavedFile(text.encode(), PUBLIC if is_public else FOR_SERVICE)
-    planned.url = _checked(text.encode()).address
+    planned.url = _checked({**saved_files.parse(text.encode()), **installation.overrides}).address
     if has_certificate:
         planned.files |= _tls_files(saved, tls, planned.url)
         planned.authority = text_file.pem(saved[CA].content).decode("ascii", "ignore") if CA in saved else ""
     planned.notes.insert(0, f"This machine has the backup's settings and keys; replaced files are kept as *{BEFORE}.")
     if CA in saved and CA_KEY not in saved:
         planned.notes.append("The backup lacks the key of the CA, so nanny-ops cannot renew the certificate.")
-    planned.notes.append(_how_agents_return(former.address, planned.url))
+    # A backup lacks the environment, so the present one stands in for it.
+    former_url = _checked({**installation.overrides, **saved_values}).address
+    planned.notes.append(_how_agents_return(former_url, planned.url))
     return planned
 
 
@@ -225,9 +228,9 @@ def _tls_files(saved: Files, directory: Path, url: str) -> dict[Path, SavedFile 
     }
 
 
-def _checked(content: bytes) -> Settings:
+def _checked(values: Mapping[str, object]) -> Settings:
     try:
-        return Settings.model_validate(saved_files.parse(content))
+        return Settings.model_validate(values)
     except ValidationError as error:
         first = error.errors(include_input=False)[0]
         name = first["loc"][0] if first["loc"] else ""

@@ -180,3 +180,17 @@ def test_backup_prints_its_path_as_json(tmp_path: Path) -> None:
     shown = json.loads(db(tmp_path, "backup", "--json").stdout)
     (made,) = (tmp_path / "kept").iterdir()
     assert shown == {"path": str(made), "size_bytes": made.stat().st_size, "deleted_count": 0}
+
+
+def test_a_restore_heeds_the_settings_from_the_environment(tmp_path: Path) -> None:
+    with_store(tmp_path / "data")
+    own, other = tmp_path / "own.toml", tmp_path / "other.toml"
+    own.touch()
+    other.touch()
+    assert db(tmp_path, "backup", NANNY_CONFIG=str(own)).exit_code == 0
+    (made,) = (tmp_path / "kept").iterdir()
+    restore = ("restore", "--force", str(made))
+    at_home = db(tmp_path, *restore, NANNY_CONFIG=str(own))
+    assert (at_home.exit_code, own.read_text()) == (0, "")
+    assert "The agents" not in at_home.output
+    assert "as soon as http://127.0.0.1:0 leads" in db(tmp_path, *restore, NANNY_CONFIG=str(other)).output

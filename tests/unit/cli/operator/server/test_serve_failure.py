@@ -24,6 +24,7 @@ def test_a_lost_database_ends_the_server_and_is_not_made_anew(tmp_path: Path) ->
     (tmp_path / "used-with-sqlite").touch()
     done = serve(tmp_path)
     assert done.returncode == 2
+    assert "listens on" not in done.stderr
     assert "db restore --force" in done.stderr
     assert [file.name for file in tmp_path.iterdir()] == ["used-with-sqlite"]
 
