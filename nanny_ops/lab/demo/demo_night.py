@@ -38,7 +38,7 @@ def play(stage: Stage, lab: Lab) -> None:
     stage.run(f"schedule run {SCHEDULE}")
     stage.wait("the schedule's run", _Progress(stage).tell)
     demo_cve.match(stage)
-    stage.show("report")
+    stage.show(f"report {SCHEDULE}")  # the newest report may be that of a patch by the user
     _check(stage, lab)
 
 
@@ -56,8 +56,9 @@ class _Progress:
 
     def tell(self) -> bool:
         """Print a line for each guest that was rolled back or has ended since; return whether the run is over."""
+        schedule_id = self.stage.get(f"/api/schedules/{SCHEDULE}")["id"]
         for rollout in self.stage.items("/api/rollouts"):
-            if not rollout["schedule_id"]:  # a patch from the console
+            if rollout["schedule_id"] != schedule_id:  # the user's own
                 continue
             for row in self.stage.items(f"/api/rollouts/{rollout['id']}/targets"):
                 for line in _news(msgspec.convert(row, RolloutTarget)):

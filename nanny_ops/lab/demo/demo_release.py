@@ -6,7 +6,6 @@ from nanny_ops.lab.demo.stage import Stage
 from nanny_ops.lab.images.apt_repository import MOUNTED_AT, AptRepository
 from nanny_ops.lab.images.deb import Deb
 from nanny_ops.lab.lab import Lab
-from nanny_ops.protocol.operation import ENDED
 
 SUITES = {
     "trixie": ("Debian", "trixie", "trixie"),
@@ -34,10 +33,10 @@ def check(stage: Stage, lab: Lab) -> None:
     """Offer the release to the real containers, and look for obstacles to it. Raises MachineError."""
     demo_guests.install(lab, MAIL, DOVECOT)
     agents = {agent["hostname"]: agent["agent_id"] for agent in stage.items("/api/agents")}
+    order_ids = []
     for vmid in lab.real_vmids():
         demo_guests.run_in(lab, vmid, REPACK)
         AptRepository(lab.repository(vmid).directory, SUITES).publish()
-        stage.post(
-            "/api/orders", {"kind": "readiness", "agent_id": agents[lab.cluster.guests[vmid].node], "vmid": vmid}
-        )
-    stage.wait("the checks of readiness", lambda: all(order["status"] in ENDED for order in stage.items("/api/orders")))
+        order = {"kind": "readiness", "agent_id": agents[lab.cluster.guests[vmid].node], "vmid": vmid}
+        order_ids.append(stage.post("/api/orders", order)["id"])
+    stage.wait_for_orders("the checks of readiness", order_ids)

@@ -7,7 +7,7 @@ import shlex
 import socket
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -30,6 +30,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
 from nanny_ops.lab.pve.state.cluster import Pool
 from nanny_ops.machine.launch import fork_client
+from nanny_ops.protocol.operation import ENDED
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL, FOR_CLONES, FOR_JOBS, FOR_SOURCES, privilege_names
 
 EMAIL = "admin@example.com"
@@ -90,6 +91,10 @@ class Stage:
             if time.monotonic() > deadline:
                 raise ProgramTimeout(f"Waited {TIMEOUT} seconds for {what}. {self.children.last_words()}")
             time.sleep(PAUSE)
+
+    def wait_for_orders(self, what: str, order_ids: Sequence[str]) -> None:
+        """Wait until these orders have ended; those of the user may go on. Raises as :meth:`wait`."""
+        self.wait(what, lambda: all(self.get(f"/api/orders/{one}")["status"] in ENDED for one in order_ids))
 
     def check_for_updates(self, select: Mapping[str, Any]) -> None:
         """Make a dry run on the selected targets. Raises MachineError."""
