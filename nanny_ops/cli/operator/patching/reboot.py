@@ -17,9 +17,10 @@ from nanny_ops.cli.operator.support.name_lookup import ALL, Places, find_agent
 from nanny_ops.cli.operator.support.short_id import id_argument
 from nanny_ops.cli.operator.support.target import AsHost, NoWait, Target, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import losses, prompt
-from nanny_ops.cli.terminal.table import AsJson, Limit, moment, print_lines, shortened, show_one
+from nanny_ops.cli.terminal.table import AsJson, Limit, moment, print_lines, printable, shortened, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, MAX_TIMEOUT, MIN_TIMEOUT, Reboot
 from nanny_ops.protocol.text.plural import counted
@@ -150,10 +151,14 @@ def cancel(order: Order, as_json: AsJson = False) -> None:
 
 def _question(client: Client, target: Target) -> str:
     guests = [] if target.guest else client.inventory("guests", ALL, status="running")
-    if running := sum(guest["agent_id"] == target.agent_id for guest in guests):
-        stops = counted(running, "running guest stops", "running guests stop")
-        return f"{stops} with it; 'nanny-ops node patch' would move guests away first. Reboot {target.label} now?"
-    return f"Reboot {target.label} now?"
+    sentences = []
+    if running := [guest for guest in guests if guest["agent_id"] == target.agent_id]:
+        stops = counted(len(running), "running guest stops", "running guests stop")
+        sentences.append(f"{stops} with it; 'nanny-ops node patch' would move guests away first.")
+    reported = [client.inventory_item("guests", guest["id"])["reported"] | guest for guest in running]
+    if warning := node_reboot.stay_off_warning(reported):
+        sentences.append(printable(warning))
+    return " ".join([*sentences, f"Reboot {target.label} now?"])
 
 
 def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool, label: str = "") -> None:

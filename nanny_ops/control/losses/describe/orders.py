@@ -3,6 +3,8 @@
 from dataclasses import replace
 
 from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.store import selection_store
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.losses.describe.context import Context, Found, named
 from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -11,7 +13,7 @@ from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic import careful, node_reboot
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
@@ -57,9 +59,13 @@ def place(context: Context, route: str) -> Found:
     else:
         place = f" ({order.vmid} on {agent.hostname})" if order.vmid else ""
         text = f"{name}{place} goes down for a reboot, which ends its programs and connections."
-        guests = [] if order.vmid else guests_of(context, agent.team_id, agent.id, only_running=True)
+        on_node = [] if order.vmid else _guests_on_node(context, agent.team_id, agent.id)
+        running = [guest for guest in on_node if guest.status == "running"]
+        guests = sorted(guest.name for guest in running)
         if guests:
             text += f" That also stops {named(guests, 'running guest')}."
+            if warning := _stay_off_warning(context, running):
+                text += f" {warning}"
         yield Loss(code="uptime", text=text, names=[name, *guests], final=True)
 
 
@@ -163,9 +169,13 @@ def abort_maintenance(context: Context, key: str) -> Found:
     yield Loss(code="work", text=f"The maintenance of {named(names, 'node')} ends {end}.", names=names, final=True)
 
 
-def guests_of(context: Context, team_id: str, agent_id: str, *, only_running: bool = False) -> list[str]:
+def guests_of(context: Context, team_id: str, agent_id: str) -> list[str]:
     """Return the names of the guests on an agent's node."""
-    names = []
+    return sorted(guest.name for guest in _guests_on_node(context, team_id, agent_id))
+
+
+def _guests_on_node(context: Context, team_id: str, agent_id: str) -> list[GuestSummary]:
+    guests = []
     for one in selection.all_candidates(context.tx, team_id):
         if (
             one.guest is None
@@ -175,9 +185,13 @@ def guests_of(context: Context, team_id: str, agent_id: str, *, only_running: bo
             or one.guest.template
         ):
             continue
-        if one.guest.status == "running" or not only_running:
-            names.append(one.name)
-    return sorted(names)
+        guests.append(one.guest)
+    return guests
+
+
+def _stay_off_warning(context: Context, running: list[GuestSummary]) -> str:
+    guests = selection_store.get_guests(context.tx, [(guest.scope, guest.vmid) for guest in running]).values()
+    return node_reboot.stay_off_warning({**guest.body, "name": guest.name, "vmid": guest.vmid} for guest in guests)
 
 
 def _order(context: Context, key: str, kind: AnyKind | None = None) -> StoredOrder:

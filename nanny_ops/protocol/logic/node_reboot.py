@@ -1,0 +1,21 @@
+"""The guests that nothing starts again after a reboot of their node."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from nanny_ops.protocol.text.plural import counted, first_of
+
+MAX_NAMED = 5
+
+
+def stay_off_warning(running: Iterable[Mapping[str, Any]]) -> str:
+    """Return a sentence about those of the running guests, as reported, that are known to stay off; else nothing."""
+    names = sorted(guest["name"] or str(guest["vmid"]) for guest in running if _stays_off(guest))
+    if not names:
+        return ""
+    stay = counted(len(names), "guest stays", "guests stay")
+    return f"Without onboot or HA, {stay} off afterwards: {first_of(names, MAX_NAMED)}."
+
+
+def _stays_off(guest: Mapping[str, Any]) -> bool:
+    return guest.get("onboot") is False and guest.get("ha_state") in {"", "ignored"}
