@@ -12,6 +12,14 @@ Role = Literal["viewer", "operator", "admin"]
 #: Request header that names a team, by id or name.
 TEAM_HEADER = "Nanny-Team"
 _RANK: dict[str, int] = {"viewer": 1, "operator": 2, "admin": 3}
+#: The scope that changes below ``/api/NAME`` need. It only words a refusal, and grants nothing.
+_SCOPE_TO_CHANGE: dict[str, str] = {
+    **dict.fromkeys(("patches", "patch-batches", "rollouts", "reboots", "prunes", "maintenances"), "patch"),
+    **dict.fromkeys(("schedules", "windows", "package-exceptions", "release-upgrades", "play-reports"), "patch"),
+    **dict.fromkeys(("join", "enrollment-tokens"), "enrol"),
+    **dict.fromkeys(("notifications", "users", "teams", "playbook-runs"), "admin"),
+}
+_ANY_CHANGE = "patch for orders and schedules, enrol for agents, or admin for all changes"
 
 
 @dataclass(frozen=True)
@@ -55,12 +63,13 @@ class Person:
         if not self.has_scope(*scopes):
             raise Forbidden(f"This needs a token with the scope {' or '.join(scopes)}.")
 
-    def allow_method(self, method: str) -> None:
+    def allow_method(self, method: str, path: str = "") -> None:
         """Raise Forbidden if a token's scopes allow no reading or writing at all; services check their own scopes."""
         if method in {"GET", "HEAD"}:
             self.allow("read")
-        else:
-            self.allow("patch", "enrol")
+        elif not self.has_scope("patch", "enrol"):
+            name = path.partition("/api/")[2].partition("/")[0]
+            raise Forbidden(f"This needs a token with the scope {_SCOPE_TO_CHANGE.get(name, _ANY_CHANGE)}.")
 
     def require(self, team_id: str, role: Role, scope: Scope = "admin") -> None:
         """Raise Forbidden unless the person has at least this role in the team, and a token this scope."""

@@ -61,7 +61,7 @@ async def _identify(request: Request, method: str) -> tuple[Principal, Claims]:
     request.state.principal = principal
     set_caller(request, principal)
     if isinstance(principal, Person):
-        principal.allow_method(method)
+        principal.allow_method(method, request.scope["path"])
         if named := request.headers.get(TEAM_HEADER):
             principal = request.state.principal = principal.within(named)
     return principal, claims

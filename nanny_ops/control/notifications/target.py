@@ -3,6 +3,7 @@
 import difflib
 import json
 import re
+import shlex
 import uuid
 from contextlib import suppress
 from dataclasses import replace
@@ -105,7 +106,7 @@ def endpoint_of(tx: Tx, target: Target) -> Endpoint:
     """Decrypt a target's URL and secret. Raises Conflict."""
     content = _content(tx, target)
     if content is None:
-        raise Conflict("The URL was encrypted with another secret_key; set the URL again.")
+        raise Conflict(_after_key_change(target))
     return Endpoint(target.type, target.address, *json.loads(content))
 
 
@@ -140,6 +141,14 @@ def record_test(tx: Tx, target_id: str, error: str, now: datetime) -> None:
     """Store the result of a test, so that lists show whether a target works."""
     if (target := notification_store.get(tx, target_id)) is not None:
         notification_store.change(tx, target, last_error=error, last_sent_at=target.last_sent_at if error else now)
+
+
+def _after_key_change(target: Target) -> str:
+    lost, options = "URL", "--url-file -"
+    if target.address == "E-Mail":  # as Apprise names the service
+        lost, options = "mail account", "--mail ADDRESS --server HOST [--user USER]"
+    command = f"nanny-ops notification change {shlex.quote(target.name)} {options}"
+    return f"The {lost} was encrypted with another secret_key; set the {lost} again: {command}"
 
 
 def _content(tx: Tx, target: Target) -> bytes | None:

@@ -70,6 +70,7 @@ def test_a_notification_changes_only_when_it_differs_and_shows_no_secret(ansible
             task("hook", "notification", **hook),
             task("same hook", "notification", **hook),
             refused("kind", "notification", **hook, heartbeat=True),
+            refused("url", "notification", name="hook", target_url="no-scheme"),
             refused("address", "notification", name="me", mail=MAIL | {"to": "you"}),
             task("would remove", "notification", check=True, name="me", state="absent"),
             task("remove", "notification", name="me", state="absent"),
@@ -83,7 +84,8 @@ def test_a_notification_changes_only_when_it_differs_and_shows_no_secret(ansible
     assert play["password"].result["diff"]["before"]["recipients"] == ["you@example.com"]
     assert play["hook"].result["secret"]
     assert "remove 'hook' first" in play["kind"].result["msg"]
-    assert "give a mail address" in play["address"].result["msg"]
+    assert "target_url: give one URL" in play["url"].result["msg"]
+    assert "mail.to: give a mail address" in play["address"].result["msg"]
     assert "needs mail or target_url" in play["nowhere"].result["msg"]
 
 

@@ -73,4 +73,4 @@ def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | N
         if ctx.params.get("dry_run"):
             raise NotFound(f"{missing}. 'nanny-ops updates' shows what is pending on all guests.")
         raise NotFound(f"{missing}. To patch all guests, run 'nanny-ops patch --all'.")
-    raise NotFound(missing + (f".{near}" if (near := suggestion(name, names)) else f"; {LISTS}."))
+    raise NotFound(f"{missing}; {LISTS}.{suggestion(name, names)}")

@@ -5,7 +5,9 @@ import json
 import re
 from collections.abc import Iterator
 from datetime import datetime
+from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from fastapi.testclient import TestClient
@@ -18,8 +20,10 @@ from nanny_ops.cli.operator.notifications import report
 from nanny_ops.cli.operator.patching import order, patch, patch_now, reboot
 from nanny_ops.cli.operator.rollouts import rollout
 from nanny_ops.cli.operator.support import short_id
+from nanny_ops.cli.operator.support.name_lookup import find_agent
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError, Unreachable
+from nanny_ops.lab.demo import demo_night, stage
 from nanny_ops.protocol.patch_report import Protection, RemainingPackage, SavedEvidence, Step, Suspect, Watch
 from nanny_ops.protocol.rehearsal import Rehearsal
 from tests.fakes.simulated_fleet import SimulatedFleet
@@ -271,6 +275,7 @@ def test_patch_does_not_reboot_on_dry_run_with_no_reboot_or_for_a_node(
     ("line", "kind", "said"),
     [
         ("patch 999", NotFound, "no guest or host '999'"),
+        ("reboot pve4", NotFound, "see 'nanny-ops guest list' and 'nanny-ops agent list'. Did you mean 'pve"),
         ("patch db1", Conflict, "start it, or add --start-stopped"),
         ("patch shop db1", Conflict, "db1 is left out: It is not running"),
         ("patch shop n1", SettingsError, "Name several guests, or one host."),
@@ -296,6 +301,18 @@ def test_reboot_waits_for_the_end_and_warns_of_the_guests_of_a_node(sim: Simulat
     sim.machines["wiki"].reboot_outcome = "unknown"
     assert [run(f"reboot {name} --yes").exit_code for name in ("shop", "wiki")] == [0, 1]
     assert sim.begun("reboot") == ["shop", "wiki"]
+
+
+def test_the_reboot_of_a_node_names_the_guests_that_stay_off(sim: SimulatedFleet, fleet: TestClient) -> None:
+    assert "off afterwards" not in run("reboot n1", "n\n").stderr, "onboot is not known"
+    sim.report("shop", body={"onboot": False, "ha_state": ""})
+    sim.report("wiki", body={"onboot": False, "ha_state": "started"})
+    sim.report("log", body={"onboot": True, "ha_state": ""})
+    warning = "Without onboot or HA, 1 guest stays off afterwards: shop."
+    assert warning in run("reboot n1", "n\n").stderr
+    with order.connect() as client:
+        body = {"agent_id": find_agent(client, "n1")["agent_id"]}
+    assert warning in fleet.post("/api/losses", json={"method": "POST", "path": "/api/reboots", "body": body}).text
 
 
 def test_investigate_needs_no_question() -> None:
@@ -365,3 +382,37 @@ def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim:
 
 def test_reboot_prints_one_line() -> None:
     assert run("reboot shop --yes").stdout == "110 shop on n1: rebooted.\n"
+
+
+@pytest.mark.parametrize(
+    ("route", "scope"), [("rollouts/plan", "patch"), ("enrollment-tokens", "enrol"), ("notifications", "admin")]
+)
+def test_a_reading_token_is_told_the_scope_that_helps(fleet: TestClient, route: str, scope: str) -> None:
+    token = fleet.post("/api/tokens", json={"name": "reader", "scopes": ["read"]}).json()["token"]
+    answer = fleet.post(f"/api/{route}", json={}, headers={"Authorization": f"Bearer {token}"})
+    assert answer.status_code == 403
+    assert f"with the scope {scope}." in answer.text
+
+
+def test_the_demo_follows_only_its_own_work(
+    sim: SimulatedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(stage, "PAUSE", 0)
+    monkeypatch.setattr(stage, "TIMEOUT", 20)
+    token = fleet.post("/api/tokens", json={"name": "demo", "scopes": ["admin"]}).json()["token"]
+    monkeypatch.setitem(fleet.headers, "Authorization", f"Bearer {token}")  # a session would expire
+    demo = stage.Stage(Path(), "", fleet, "", "", mock.Mock(check=lambda: sim.run(10)))
+    demo.post("/api/windows", {"name": "far", "at": "2045-01-01T02:00", "duration_seconds": 7200})
+    for name, vmid in ((demo_night.SCHEDULE, 110), ("users", 112)):
+        sim.run()
+        terms = {"window": "far", "policy": {"mode": "apply"}, "select": {"vmids": [vmid]}}
+        demo.post("/api/schedules", {"name": name, **terms})
+        demo.post(f"/api/schedules/{name}/run", {})
+    assert [bool(one["finished_at"]) for one in demo.items("/api/rollouts")] == [False, True]
+    assert demo_night._Progress(demo).tell()
+    users = run("patch wiki --careful --yes --no-wait").stdout.strip()
+    agents = {agent["hostname"]: agent["agent_id"] for agent in demo.items("/api/agents")}
+    own = demo.post("/api/orders", {"kind": "reboot", "agent_id": agents["n1"], "vmid": 110})["id"]
+    demo.wait_for_orders("the reboot", [own])
+    assert [demo.get(f"/api/orders/{one}")["status"] for one in (own, users)] == ["completed", "running"]
+    assert run(f"report {demo_night.SCHEDULE}").stdout.startswith("demo: ")

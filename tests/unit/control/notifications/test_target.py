@@ -1,8 +1,10 @@
 """Changes of targets, and their secrets."""
 
+from nanny_ops.control.notifications import sender
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications import target as notification_target
 from nanny_ops.control.notifications.sender import Endpoint
+from nanny_ops.protocol.logic.mail_account import MailAccount
 from nanny_ops.protocol.notification import NotificationChange
 from tests.unit.control.notifications.conftest import ADMIN, Site
 
@@ -26,6 +28,18 @@ async def test_another_secret_key_keeps_the_messages_and_says_what_to_do(site: S
     site.database.seal = b"another"
     await site.deliver()
     assert len(site.queued()) == 1
-    assert (
-        "set the URL again" in site.database.read_now(lambda tx: notification_store.get(tx, site.target_id)).last_error
+    error = site.database.read_now(lambda tx: notification_store.get(tx, site.target_id)).last_error
+    assert error.endswith("set the URL again: nanny-ops notification change hook --url-file -")
+
+
+async def test_another_secret_key_asks_for_the_mail_account_of_a_mail_target(site: Site) -> None:
+    site.add()
+    mail = await sender.check(MailAccount(recipients="a@example.com", server="127.0.0.1:1").to_url())
+    await site.database.write(
+        lambda tx: notification_target.change(tx, ADMIN, "hook", NotificationChange(), mail, site.now)
     )
+    site.emit("quorum.lost")
+    site.database.seal = b"another"
+    await site.deliver()
+    error = site.database.read_now(lambda tx: notification_store.get(tx, site.target_id)).last_error
+    assert "set the mail account again: nanny-ops notification change hook --mail" in error

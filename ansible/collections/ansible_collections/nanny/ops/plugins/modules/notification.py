@@ -147,6 +147,8 @@ SPEC = {
     "events": {"type": "list", "elements": "str"},
     "enabled": {"type": "bool"},
 }
+#: The options that have another name than their field in the API.
+OPTION_OF = {"url": "target_url", "recipients": "mail.to", **{name: "mail." + name for name in MAIL}}
 #: The fields in a diff; none has a secret.
 SHOWN = ("name", "address", "recipients", "rules", "events", "enabled")
 
@@ -165,10 +167,7 @@ def work(module, plane):
         expected = dict(body, recipients=_recipients(options)) if options["mail"] else body
         return outcome(before, {**before, **_shown(expected)}, notification=stored, secret=None)
     # Sent each time, since only the control plane can compare the credentials.
-    if stored:
-        saved = plane.ask("change notification", body=body, target=stored["id"])
-    else:
-        saved = plane.ask("add notification", body=body)
+    saved = _save(plane, stored, body)
     after = _shown(saved)
     if stored and saved.get("endpoint_changed", True):
         after.update(credentials="replaced")
@@ -176,6 +175,20 @@ def work(module, plane):
         module.warn(saved["advice"])
     secret = saved.pop("secret", None)
     return outcome(before, after, notification=saved, secret=secret)
+
+
+def _save(plane, stored, body):
+    try:
+        if stored:
+            return plane.ask("change notification", body=body, target=stored["id"])
+        return plane.ask("add notification", body=body)
+    except ControlPlaneError as error:
+        field = error.details.get("field")
+        if field not in OPTION_OF:
+            raise
+        option = "mail" if field == "url" and "mail" in body else OPTION_OF[field]
+        message = str(error).replace(" %s: " % field, " %s: " % option, 1)
+        raise ControlPlaneError(message, error.status, error.code, dict(error.details, field=option)) from None
 
 
 def _to_add(options):
