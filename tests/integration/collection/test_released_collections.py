@@ -62,8 +62,14 @@ def test_a_collection_patches_and_names_the_reason_of_a_failure(
         for name in ("patched", "failed", "explained")
     ]
 
+    released_names = {
+        "NANNY_OPS_URL": ansible.url,
+        "NANNY_OPS_TOKEN": ansible.token,
+        "NANNY_URL": "",
+        "NANNY_TOKEN": "",
+    }
     with ThreadPoolExecutor() as pool:
-        playing = pool.submit(ansible.play, tasks, ANSIBLE_COLLECTIONS_PATH=str(collections))
+        playing = pool.submit(ansible.play, tasks, ANSIBLE_COLLECTIONS_PATH=str(collections), **released_names)
         end_order(agent, take_order(agent, playing), {"success": True, "package_list": [OPENSSL]})
         failed = take_order(agent, playing)
         end_order(agent, failed, FAILURE)
