@@ -1,5 +1,6 @@
 """Endpoints for the services of a node."""
 
+from dataclasses import replace
 from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Handler, Route, Row
@@ -16,7 +17,16 @@ VERBS = {"start": "srvstart", "stop": "srvstop", "restart": "srvrestart", "reloa
 def listing(api: Api, call: Call) -> Any:
     """Return the services of a node."""
     node = api.cluster.nodes[call.node]
-    return api.shuffled([_row(service, node) for service in software.services(api.cluster.release)])
+    return api.shuffled([_row(service, node) for service in _services(api)])
+
+
+def _services(api: Api) -> list[Service]:
+    """Return the recorded services; corosync runs only in a cluster, whichever kind of node was recorded."""
+    active, detail = ("inactive", "dead") if api.cluster.standalone else ("active", "running")
+    return [
+        replace(service, active=active, state=detail) if service.name == "corosync" else service
+        for service in software.services(api.cluster.release)
+    ]
 
 
 def _row(service: Service, node: Node) -> Row:
@@ -38,7 +48,7 @@ def index(_api: Api, _call: Call) -> Any:
 
 def state(api: Api, call: Call) -> Any:
     """Return a service's status."""
-    known = {service.name: service for service in software.services(api.cluster.release)}
+    known = {service.name: service for service in _services(api)}
     return _row(known[call.text("service")], api.cluster.nodes[call.node])
 
 

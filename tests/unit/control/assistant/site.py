@@ -184,6 +184,7 @@ class Site:
     def add_standalone(self) -> None:
         """Add the node solo, with a guest that has the name and VMID of web1."""
         node, guest = {**_node("pve1", 0), "name": "solo"}, {**_guest("web1", 10**9), "node": "solo"}
+        node["services"].append({"name": "corosync", "enabled": "enabled", "state": "dead"})
         body = {"at": stamp(self.now), "node": "solo", "nodes": [node], "lxc": [guest], "guests": [101]}
         self.database.write_now(lambda tx: self.report(tx, body))
 

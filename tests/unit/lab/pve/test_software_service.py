@@ -46,3 +46,10 @@ def test_versions_name_the_manager(release: str) -> None:
     rows = {row["Package"]: row for row in asking(release).get("/nodes/pve1/apt/versions")}
     assert rows["pve-manager"]["ManagerVersion"].startswith(release)
     assert rows["ceph-fuse"]["CurrentState"] == "NotInstalled"
+
+
+@pytest.mark.parametrize("release", ["8.4", "9.2"])
+@pytest.mark.parametrize(("nodes", "dead"), [(1, ["corosync"]), (3, [])])
+def test_corosync_runs_only_in_a_cluster(release: str, nodes: int, dead: list[str]) -> None:
+    rows = asking(release, nodes).get("/nodes/pve1/services")
+    assert [row["name"] for row in rows if (row["unit-state"], row["state"]) == ("enabled", "dead")] == dead

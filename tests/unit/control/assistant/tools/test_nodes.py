@@ -27,3 +27,8 @@ def test_agent_status_lists_offline_agents(known: Site) -> None:
     assert known.call("agent_status").subjects == []
     known.now += timedelta(days=1)
     assert known.call("agent_status").subjects == list(NODES)
+
+
+def test_a_node_without_a_cluster_needs_no_corosync(site: Site) -> None:
+    site.add_standalone()
+    assert site.call("service_status", invert=True).subjects == ["pve1", "pve2", "solo"]
