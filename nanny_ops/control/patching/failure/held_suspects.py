@@ -66,6 +66,8 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
         if images := suspects.images(target.place):
             versions += _offered_images(tx, target.place, images)
         own = suspects.of(target.place)
+        if own.damage:  # it may still have these installed, and does not get them again after a rollback
+            versions += [version for version in suspects.own_held(target.place) if version not in versions]
         for version in [*versions, *suspects.of_broken(target.place)]:
             held = HeldSuspect(team_id, *version, suspects.versions[version])
             if version in own.undone:

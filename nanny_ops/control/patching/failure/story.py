@@ -11,8 +11,10 @@ from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, failure_history, held_versions, search_summary, way_back
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
+from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Condition, Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
@@ -95,27 +97,31 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         if own.damage
     }
     ways = way_back.of_patches(tx, patches)
+    suspects = Suspects.of_team(tx, team_id) if any(own.held for own in histories.values()) else None
     found = {}
     for place, own in histories.items():
         if not own.is_open:
             found[place] = SOUND
             continue
         named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
+        held = _with_proofs(own, suspects.own_held(place)) if suspects else []
         story: Story | None
         if own.damage is not None and own.damage.has_outlasted_rollback:
-            story = _of_loss(own, own.damage, named)
+            story = _of_loss(own, own.damage, held, named)
         elif own.damage is not None:
-            story = _of_damage(own, own.damage, ways[place], place[1], named)
+            story = _of_damage(own, own.damage, held, ways[place], place[1], named)
         elif own.loss is not None:
-            story = _of_loss(own, own.loss, named)
+            story = _of_loss(own, own.loss, held, named)
         else:
-            story = _of_working(own, named)
+            story = _of_working(own, held, named)
         failed_at = own.lost_at if own.loss and not own.damage else own.broken_at
         found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story, failed_at=failed_at)
     return found
 
 
-def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, named: str) -> Story:
+def _of_damage(
+    own: FailureHistory, damage: Damage, held: list[HeldVersion], way: WayBack, target: str, named: str
+) -> Story:
     verdict = damage.known_verdict
     if not (way.snapshot or way.has_backup):
         verdict = verdict.without(*WAY_BACK)
@@ -129,19 +135,19 @@ def _of_damage(own: FailureHistory, damage: Damage, way: WayBack, target: str, n
     return replace(
         story,
         cause=story.cause or _cause(own),
-        held=_held(own),
+        held=held,
         notes=[*story.notes, _unrepaired(own.damaged_at)],
         next_step=step,
         way_back=f"nanny-ops snapshot rollback {way.snapshot}" if way.snapshot and verdict.may_go_back else "",
     )
 
 
-def _of_loss(own: FailureHistory, loss: Damage, named: str) -> Story:
+def _of_loss(own: FailureHistory, loss: Damage, held: list[HeldVersion], named: str) -> Story:
     return replace(
         _of_stored(loss, loss.known_verdict),
         summary=CODES["loss_stays"].sentence,
         cause="",
-        held=_held(own),
+        held=held,
         notes=[_unrepaired(loss.since or own.lost_at)],
         outlook="" if own.damage or own.is_hopeless else "It goes on getting its updates.",
         next_step=f"{CODES['loss_stays'].remedy} {_accept(named)}",
@@ -162,9 +168,9 @@ def _accept(named: str) -> str:
     return f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
 
 
-def _of_working(own: FailureHistory, named: str) -> Story | None:
+def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Story | None:
     """Return the story of a target that works, for as long as its failure keeps an update from it."""
-    harm, held = own.harm, _held(own)
+    harm = own.harm
     is_last = harm is not None and harm.order_id == own.order_id
     if not (held or is_last or own.is_hopeless or own.is_half_installed):
         return None
@@ -193,8 +199,7 @@ def _of_working(own: FailureHistory, named: str) -> Story | None:
     return replace(story, outlook="It gets all other updates, and a newer version as soon as there is one.")
 
 
-def _held(own: FailureHistory) -> list[HeldVersion]:
-    versions = [version for version in dict.fromkeys(own.held) if version not in own.allowed]
+def _with_proofs(own: FailureHistory, versions: list[Version]) -> list[HeldVersion]:
     return [HeldVersion(name=version[0], version=version[1], proof=own.proof_of(version)) for version in versions]
 
 

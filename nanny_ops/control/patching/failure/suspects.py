@@ -94,6 +94,12 @@ class Suspects:
         own = self.of(place)
         return [version for version in own.accused if version in self._shared] if own.damage else []
 
+    def own_held(self, place: Place) -> list[Version]:
+        """Return the versions that a target leaves after its own failures, unless a newer one has replaced them."""
+        held = self.of(place).held
+        newest = dict(held) | {row.name: row.candidate for row in self._pending.get(place, ())}
+        return self.on(place, [(name, number) for name, number in dict.fromkeys(held) if number == newest[name]])
+
     def packages(self, place: Place) -> list[Version]:
         """Return the pending updates of packages that a target leaves."""
         return self.on(place, sorted({(row.name, row.candidate) for row in self._pending.get(place, ())}))

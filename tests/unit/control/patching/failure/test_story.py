@@ -105,3 +105,24 @@ def test_more_broken_guests_cost_no_more_queries(sim: TroubledFleet) -> None:
     sim.leave("blog", "needs_repair")
     sim.leave("wiki", "works")
     assert queries() == before
+
+
+def test_all_views_show_the_hold_of_a_broken_guest(sim: TroubledFleet, fleet: TestClient, console: TestClient) -> None:
+    sim.leave("shop", "needs_repair")
+    shop = record(fleet)
+    assert shop.story.held_names() == "shop-app 2"
+    (hold,) = fleet.get("/api/package-exceptions?suspects=true").json()["items"]
+    assert hold["applies_to"] == "shop"
+    assert fleet.get("/api/overview").json()["held"] == {"shop-app 2": ["shop"]}
+    assert "No package is held back" not in console.get(f"/console/guests/{shop.id}").text
+    sim.roll_back("shop")
+    sim.order("shop")
+    assert sim.pending() == {"shop": ["shop-app"]}
+
+
+@pytest.mark.parametrize("state", ["works", "needs_repair"])
+def test_a_replaced_version_is_not_listed_as_held(sim: TroubledFleet, fleet: TestClient, state: str) -> None:
+    sim.leave("shop", "works")
+    sim.leave("shop", state)
+    assert record(fleet).story.held_names() == "shop-app 3"
+    assert fleet.get("/api/overview").json()["held"] == {"shop-app 3": ["shop"]}
