@@ -44,6 +44,10 @@ class Condition:
         """Return its state for people."""
         return WORDS.get(self.state, self.state)
 
+    def needed_repair_at(self, at: str | None) -> bool:
+        """Return whether the target needs repair, and already did at a time in UTC; None stands for now."""
+        return self.state == "needs_repair" and (at is None or self.since is None or self.since <= at)
+
 
 @dataclass(frozen=True, kw_only=True)
 class Story:

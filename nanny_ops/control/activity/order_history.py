@@ -12,6 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.order_kind import find, to_order
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
+from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.release_upgrades.readiness_check import StoredReadiness
 from nanny_ops.protocol.logic import target_key
@@ -41,6 +42,8 @@ class NamedOrder:
     in_batch: bool = False
     #: The words for ``state`` where it needs more than its name, such as the release for which a guest is not ready.
     state_text: str = ""
+    #: Whether it is a patch that has succeeded on a broken target.
+    needs_repair: bool = False
 
 
 def visible(person: Person, kind: str = "", *, scans: bool = False, **filters: Any) -> activity_store.Filter:
@@ -75,7 +78,10 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
         if order.kind == "readiness" and (checked := order.result_as(StoredReadiness).readiness):
             state, text = _READINESS.get(checked.state, checked.state), checked.state_text()
         author, in_batch = authors[order.created_by], bool(order.batch_id)
-        named.append(NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text))
+        is_broken = left_broken.despite_success(tx, order)
+        named.append(
+            NamedOrder(to_order(order), order.team_id, name, node, guest_id, author, state, in_batch, text, is_broken)
+        )
     return named
 
 

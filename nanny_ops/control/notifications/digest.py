@@ -12,6 +12,7 @@ from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.notifications import message
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
+from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.results import Result
@@ -43,12 +44,15 @@ def of_subject(
         "digest", stamp(event.at), report.severity, report.title, report.lead, report.in_brief(), address, path
     )
     problems = [child for child in children if _result(child) != "succeeded"]
+    broken = left_broken.places(tx, subject.team_id)
+    to_repair = {child.place: child.guest or child.hostname for child in children if child.place in broken}
     data = {
         "seq": event.seq,
         **_record(tx, subject, event),
         "counts": dict(Counter(map(_result, _without_preparations(children)))),
         "verdict_counts": report.verdict_counts,
         "problems": [{name: getattr(child, name) for name in FIELDS} for child in problems[:LISTED]],
+        "to_repair": sorted(to_repair.values()),
         "report_id": report.id,
     }
     return replace(made, id=key, data=data)

@@ -14,11 +14,12 @@ from nanny_ops.cli.operator.support.command_group import Noun, with_default
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.name_lookup import ALL, GUEST_NAMES, Places, find_agent, pick, to_vmid
 from nanny_ops.cli.operator.support.short_id import id_argument, prefix_callback
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, printable, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, age, is_window, printable, show, show_one
 from nanny_ops.client import Client
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.logic.progress import FOR_PROGRAMS
-from nanny_ops.protocol.patch import Mode
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.patch import Mode, PatchOperation
 from nanny_ops.protocol.watch import END
 
 app = Noun(
@@ -79,13 +80,24 @@ def list_patches(
     with connect() as client:
         agent_id = find_agent(client, agent)["agent_id"] if agent else ""
         filters = {"agent_id": agent_id, "status": status, "outcome": outcome, "mode": mode}
-        found = [asdict(patch) for patch in client.patches(limit, vmid=to_vmid(client, guest), **filters)]
+        patches = client.patches(limit, vmid=to_vmid(client, guest), **filters)
+        found = [asdict(patch) for patch in patches]
         if found and not as_json:
             places = Places(client, [row["target"] for row in found])
-            found = [{**row, **places.of(row)} for row in found]
-    for row in () if as_json else found:
-        row["state"] = row["outcome"] or row["status"] + (", agent not responding" if row["silent_since"] else "")
+            found = [
+                {**row, **places.of(row), "state": _state(patch)} for row, patch in zip(found, patches, strict=True)
+            ]
     show(found, COLUMNS, as_json=as_json)
+
+
+def _state(patch: PatchOperation) -> str:
+    """Format the state for the list; in a pipe, programs read the outcome alone."""
+    if not patch.outcome:
+        return patch.status + (", agent not responding" if patch.silent_since else "")
+    is_broken = patch.condition is not None and patch.condition.needed_repair_at(patch.finished_at)
+    if is_broken and patch.mode == "apply" and patch.outcome in GOOD and is_window():
+        return f"{patch.outcome.replace('_', ' ')}, needs repair"
+    return patch.outcome
 
 
 @app.command("show")

@@ -6,7 +6,7 @@ from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import condition, failure_history, next_steps, patch_story
+from nanny_ops.control.patching.failure import condition, failure_history, left_broken, next_steps, patch_story
 from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.condition import Story
@@ -57,6 +57,9 @@ def of_trouble(
 
 def _state(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> str:
     later = _last_change_after(tx, order)
+    today = left_broken.condition_of(tx, order)
+    if today.may_be_broken and (later or verdict.is_restored):
+        return f"Its condition is now: {today.words}. Its own page says what to do."
     if later and _has_ended_well(tx, later):
         return "It was patched again, and that patch has succeeded."
     if later:

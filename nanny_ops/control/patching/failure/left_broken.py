@@ -9,6 +9,7 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.protocol.condition import Condition
+from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.text.clock import stamp
 
 
@@ -31,5 +32,12 @@ def names(tx: Tx, orders: Iterable[StoredOrder]) -> list[str]:
     return [order.spec.name or order.target for order in broken]
 
 
+def despite_success(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether an order is a patch that has succeeded on a target which needed repair, and still does."""
+    if order.kind != "patch" or order.outcome not in GOOD or order.spec.mode != "apply":
+        return False
+    return _was_broken(condition_of(tx, order), order.finished_at)
+
+
 def _was_broken(own: Condition, at: datetime | None) -> bool:
-    return own.state == "needs_repair" and (at is None or own.since is None or own.since <= stamp(at))
+    return own.needed_repair_at(stamp(at) if at else None)

@@ -203,9 +203,9 @@ def _after_stop(own: FailureHistory, *, is_scheduled: bool) -> list[str]:
 def _of_schedule(own: FailureHistory, others: int, step: str) -> str:
     if own.is_hopeless:
         last = counted(own.in_a_row, "patch was", "patches were")
-        return f"Next: the schedule leaves it out, since its last {last} rolled back."
+        return f"Next: each later run leaves it out, since its last {last} rolled back."
     if own.damage:
-        return "Next: the schedule leaves it out until it is repaired."
+        return "Next: each later run leaves it out until it is repaired."
     if not own.search.held:
         return "Next: the next run tries again." if step == "run" else "Next: its updates are tried once more."
     if not others and own.search.has_next_try:

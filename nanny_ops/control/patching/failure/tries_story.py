@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import held_versions, next_steps, search_summary, story
+from nanny_ops.control.patching.failure import condition, held_versions, next_steps, search_summary, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Story
@@ -49,7 +49,7 @@ def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
     stop = f"{STOPS.get(record.stop, '')} {record.detail}".strip()
     return Story(
         order_id=tries.patch.id,
-        summary=CODES["loss_stays"].sentence if tries.has_loss else "It works.",
+        summary=_summary(tries),
         symptom="\n".join(record.symptom),
         is_restored=tries.failure.is_rolled_back and not tries.has_loss,
         cause=_cause(tries),
@@ -63,6 +63,15 @@ def intake_advice(reports: Iterable[PatchReport]) -> str:
     """Return what to check after a rollback of a guest that takes data from outside; empty for any other."""
     kinds = dict.fromkeys(_INTAKE.get(one.kind, one.kind) for report in reports for one in report.intake or ())
     return f"It takes {' and '.join(kinds)}: check whether any arrived in the discarded time." if kinds else ""
+
+
+def _summary(tries: Tries) -> str:
+    if tries.has_loss:
+        return CODES["loss_stays"].sentence
+    today = condition.of(tries.history)
+    if today.may_be_broken:
+        return f"Its condition is now: {today.words}. It had passed the last check of these tries."
+    return "It works."
 
 
 def _cause(tries: Tries) -> str:
@@ -81,7 +90,7 @@ def _cause(tries: Tries) -> str:
 
 def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
     record, history = tries.record, tries.history
-    if tries.has_loss:
+    if tries.has_loss or condition.of(history).may_be_broken:
         today = story.at(tx, tries.patch.team_id, status_update.place(tx, tries.patch))
         yield today.story.next_step if today.story and today.condition.may_be_broken else _LOSS_ENDED
     if record.rollbacks and (check := intake_advice(tries.reports.values())):

@@ -61,9 +61,10 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
         headlines=len(lines),
         suspect=told.cause,
     )
-    has_loss = tries.has_loss and condition.of(tries.history).may_be_broken
-    if has_loss:
-        item = replace(item, status=f"needs repair, {status}", tone="bad")
+    today = condition.of(tries.history)
+    if today.may_be_broken:
+        item = replace(item, status=f"{today.words}, {status}", tone="bad")
+    has_loss = tries.has_loss and today.may_be_broken
     return End(item=item, result=result, held=tries.held, missing=missing, fixes=fixes, has_loss=has_loss)
 
 

@@ -212,3 +212,26 @@ def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guil
     fleet.is_back = fleet.guests["shop"].is_healthy = True
     fleet.run(7 * DAY)
     assert "To repair" not in fleet.last_report().lead
+
+
+def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> None:
+    fleet = make(site)
+    *_, mail = night(site, fleet)
+    assert mail["data"]["to_repair"] == []
+    fleet.guests["shop"].has_snapshots = False
+    fleet.publish("a", breaks=("shop",))
+    fleet.order("shop")
+    item = fleet.last_report().summary[0].items[0]
+    assert item.status.startswith("needs repair, patched")
+    assert item.advice.count("--accept-loss") == 1
+    assert "It works" not in fleet.morning_report()
+
+
+def test_the_data_of_a_report_names_a_broken_guest_whose_patch_has_succeeded(site: Site) -> None:
+    fleet = make(site, has_snapshots=False)
+    fleet.order("shop")
+    site.add(rules=["digest"])
+    fleet.start()
+    fleet.run(1800)
+    (mail,) = site.queued()
+    assert (mail["data"]["problems"], mail["data"]["to_repair"]) == ([], ["shop"])

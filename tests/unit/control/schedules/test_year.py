@@ -67,7 +67,7 @@ def test_a_year_without_an_admin_leaves_all_healthy_guests_patched(database: Dat
     assert "blocked" not in fleet.states()
     assert [name for name, guest in guests.items() if not guest.is_healthy] == ["media"]
     assert list(fleet.pending()) == ["media"]
-    assert "Next: the schedule leaves it out until it is repaired." in reports[27]
+    assert "Next: each later run leaves it out until it is repaired." in reports[27]
     assert all(re.search(r"media \(.*?\): left out", text) for week, text in reports.items() if week > 27)
     for name, guest in guests.items():
         tries = Counter(version for patch in guest.rollbacks for version in guest.broken_by & set(patch.items()))

@@ -4,8 +4,11 @@ from datetime import datetime
 
 import pytest
 from fastapi.testclient import TestClient
+from typer.testing import CliRunner
 
+from nanny_ops.cli.operator.patching import patch
 from tests.fakes.troubled_fleet import TroubledFleet
+from tests.unit.control.admin.test_left_behind import client_of
 
 APPLY = {"mode": "apply"}
 
@@ -41,3 +44,36 @@ def test_a_rollout_names_a_broken_guest_unless_that_broke_after_its_end(fleet: T
     assert rollout["to_repair"] == ["shop"]
     assert rollout["needs_attention"] is True
     assert fleet.get(earlier).json()["to_repair"] == []
+
+
+def test_lists_mark_only_the_good_patch_since_the_failure(
+    sim: TroubledFleet, console: TestClient, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sim.order("shop")
+    sim.leave("shop", "needs_repair")
+    sim.order("shop")
+    assert console.get("/console/orders").text.count("needs repair") == 1
+    monkeypatch.setattr(patch, "connect", lambda: client_of(fleet))
+    assert "needs repair" not in CliRunner().invoke(patch.app, ["list"], catch_exceptions=False).stdout
+    monkeypatch.setattr(patch, "is_window", lambda: True)
+    assert CliRunner().invoke(patch.app, ["list"], catch_exceptions=False).stdout.count("needs repair") == 1
+
+
+def test_the_page_of_an_earlier_rollback_says_that_the_guest_is_broken_now(
+    sim: TroubledFleet, console: TestClient
+) -> None:
+    sim.leave("shop", "works")
+    key = sim.history("shop").order_id
+    sim.leave("shop", "needs_repair")
+    sim.order("shop")
+    assert "Its condition is now: needs repair." in console.get(f"/console/orders/{key}").text
+
+
+def test_the_report_of_a_run_without_a_schedule_names_none(fleet: TestClient, sim: TroubledFleet) -> None:
+    sim.next_state = "needs_repair"
+    sim.publish("shop-app", breaks=("shop",))
+    key = fleet.post("/api/rollouts", json={"policy": APPLY, "all": True, "after_failure": "continue"}).json()["id"]
+    sim.run(600)
+    report = fleet.get(f"/api/reports/{key}").text
+    assert "each later run leaves it out until it is repaired" in report
+    assert "the schedule" not in report
