@@ -74,8 +74,10 @@ def test_patch_reports_a_lost_listener_and_a_later_investigation_finds_it(site: 
     question = "The sensors stopped reporting"
     by_plane = ended(site, place(site, "/api/investigations", issue=question))["diagnosis"]
     rules = site.server.env["NANNY_RULE_DIR"]
-    for diagnosis in (by_plane, json.loads(on_node(site, "diagnose", question, "--rules", rules, "--json"))):
-        assert [cause["rule"] for cause in diagnosis["causes"]] == ["listener-now-loopback"], diagnosis
+    by_node = json.loads(on_node(site, "diagnose", question, "--rules", rules, "--json"))
+    assert [cause["rule"] for cause in by_plane["causes"]] == ["failed-patch", "listener-now-loopback"], by_plane
+    assert [cause["rule"] for cause in by_node["causes"]] == ["listener-now-loopback"], by_node
+    for diagnosis in (by_plane, by_node):
         assert LOOPBACK in diagnosis["root_cause"]
         assert PAGE in diagnosis["leads"][0]["title"]
         assert any(LOOPBACK in entry["text"] and entry["related"] for entry in diagnosis["timeline"])
