@@ -121,7 +121,8 @@ def test_a_named_vm_that_does_not_boot_is_rolled_back_after_its_file_was_read_ag
     night = played(Scenario(guests=WITH_VM, harms={"erp": Harm.DOES_NOT_BOOT}))
     assert any(300 < seconds < 900 for seconds in readings), "no reading while the boot was awaited"
     assert any("erp on pve1 is rolled back to" in line for line in night.story)
-    assert night.findings == []
+    # A snapshot that the inventory denies counts as gone, so nothing removes it after the run.
+    assert verdicts(night) == ({("erp", Verdict.SNAPSHOTS_PILE_UP)} if listed == "not at all" else set())
 
 
 def test_a_vm_that_does_not_boot_is_rolled_back_although_somebody_switches_it_off_and_on() -> None:
