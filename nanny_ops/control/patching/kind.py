@@ -188,8 +188,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
 
     def to_responses(self, tx: Tx, found: Sequence[StoredOrder], now: datetime) -> list[PatchOperation]:
         """Return patches for lists; pending ones show the packages that they would exclude if they started now."""
-        current = hold.current(tx, found, now)
-        return [replace(to_response(item), condition=left_broken.condition_of(tx, item)) for item in current]
+        responses = []
+        for order in hold.current(tx, found, now):
+            condition = None if order.result is None else left_broken.condition_of(tx, order)
+            responses.append(replace(to_response(order), condition=condition))
+        return responses
 
     def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> PatchOperation:
         """Return a patch with its package list and its report."""
