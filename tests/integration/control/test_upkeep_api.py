@@ -88,7 +88,12 @@ def test_a_security_fix_that_was_left_is_pending_with_its_reason(guest: Guest, m
     row = guest.row()
     assert (row["state"], row["security"]) == ("pending", 1)
     assert row["why"] == f"Security fixes not installed: libtls ({words})."
-    assert guest.metrics() == {"pending": 1, "nanny_updates_pending": 1, "nanny_security_updates_pending": 1}
+    assert guest.metrics() == {
+        "pending": 1,
+        "nanny_updates_pending": 1,
+        "nanny_security_updates_pending": 1,
+        "works": 1,
+    }
     found = guest.operator.get("/api/packages", params={"name": "libtls", "agent_id": guest.agent.id}).json()["items"]
     assert [(one["pending"], one["left_because"]) for one in found] == [(True, why)]
     guest.end("apply", "ok", FIX)
@@ -140,7 +145,7 @@ def test_failed_run_leaves_the_status_unknown_until_a_full_check(guest: Guest, o
     guest.end("dry-run", outcome)
     guest.end("apply", "blocked")
     assert (guest.row()["state"], guest.row()["security"]) == ("unknown", None)
-    assert guest.metrics() == {"unknown": 1}
+    assert guest.metrics() == {"unknown": 1, "works": 1}
     guest.end("dry-run", "nothing_to_do")
     assert guest.row()["state"] == "up_to_date"
 
