@@ -268,7 +268,7 @@ class PatchOperation(PatchOptions):
     unprotected: str = ""
     #: What the target no longer serves although the patch succeeded, as a sentence; otherwise empty.
     lost: str = ""
-    #: Whether the target works at present, after this patch or another one; null from a control plane before 0.7.0.
+    #: Whether the target works at present, after this patch or another one; null without a result, or before 0.7.0.
     condition: Condition | None = None
     #: How it has left its target; null from a control plane that is too old to judge.
     verdict: TargetVerdict | None = None
