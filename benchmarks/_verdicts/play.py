@@ -7,6 +7,7 @@ from pathlib import Path
 
 import httpx
 
+from benchmarks._verdicts import recordings
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
 from benchmarks._verdicts.night import with_night
 from benchmarks._verdicts.scenario import UPGRADE_SETS, Scenario
@@ -41,12 +42,14 @@ def play(scenario: Scenario, image: Path, home: Path, terms: Terms) -> None:
             if terms.by_hand:
                 trial.result = _check_label(guest)
             else:
+                recordings.begin(home / "agent")
                 with opened.product(folder, 1, features=scenario.features):
                     trial.result = _with_product(guest, trial, image, terms)
         except (NotPlayedError, NannyError, subprocess.SubprocessError, httpx.HTTPError) as error:
             trial.note = str(error)
         trial.load = os.getloadavg()[1]
         trial.save(terms.logs)
+        recordings.pack(home / "agent", folder / f"{scenario.name}{recordings.SUFFIX}")
         guest.does("journalctl --no-pager --lines 150")
 
 

@@ -21,6 +21,7 @@ from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network import outage, port_owners
+from nanny_ops.machine.procedure.health.recording import Recorder, Turn
 from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Stage
@@ -48,6 +49,7 @@ class Watcher:
         self._context = context
         self._stage = stage
         self._store = BaselineStore.of(context)
+        self._recorder = Recorder(self._store.state_dir)
         self._is_wanted = any(probe.kind == SERVICES for probe in context.plan.probes)
         self._baseline = self._find_baseline() if self._is_wanted and stage != "before" else None
         self._judgement = self._begin(self._baseline) if self._baseline else None
@@ -88,17 +90,20 @@ class Watcher:
                 seen = outage.with_tries(context.target, judgement.course.before, seen, judgement.findings)
         except (MachineError, StepFailed) as error:
             stopped = context.pve is not None and context.pve.left_in() == "stopped"
-            judgement.miss(str(error), context.pace.tick(), stopped=stopped)
+            turn = Turn(at=context.pace.tick(), why=str(error), stopped=stopped)
+            judgement.miss(turn.why, turn.at, stopped=stopped)
         else:
             intake.record(context, seen)
             may_start = self._may_start(seen)
             self._must_prove = self._must_prove and seen.proof != ""
             may_remedy = context.plan.may_remedy and self._may_restart()
-            judgement.see(seen, context.pace.tick(), may_start=may_start, may_remedy=may_remedy)
+            turn = Turn(at=context.pace.tick(), look=seen, may_start=may_start, may_remedy=may_remedy)
+            judgement.see(seen, turn.at, may_start=may_start, may_remedy=may_remedy)
             if may_start and not judgement.result:
                 self._start(judgement)
             if not judgement.result:
                 self._remedy(judgement)
+        self._recorder.add(replace(turn, remedied=sorted(judgement.course.remedied), ended_at=context.pace.tick()))
         self._mark_step(judgement)
         if judgement.result:
             self._conclude(judgement)
@@ -269,6 +274,8 @@ class Watcher:
         if judgement.result == "unknown" and not changes:  # an empty list would say that all is as before
             changes = None
         self._keep_abilities(judgement)
+        if self._baseline is not None:
+            self._recorder.save(self._baseline, judgement)
         rows = last.profile_rows if last else []
         if self._stage == "after":
             context.remember(watch_after=watch, changes_after=changes, profile_after=rows)
