@@ -14,6 +14,7 @@ from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_order import Hold, PatchOptions, VersionLimit, option_argv
 from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.regression import RegressionOrder
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.updater import UpdaterPlan
@@ -112,6 +113,8 @@ class PatchRecord(PatchOptions):
     reads_connections: bool = False
     #: Of a dry run: the check of its guest as the client of a server that is changed.
     client: ClientCheck | None = None
+    #: Of a dry run: compares its target with the days before its recent patches.
+    regression_check: RegressionOrder | None = None
     #: The rule of the rollout that reboots the target after this patch, and then verifies it.
     reboot: Literal["never", "if-required", "always"] = "never"
     #: That rollout's ``max_rollbacks`` if it searches on the guest. The agent only gives it back after a restore.

@@ -12,6 +12,14 @@ from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
+from nanny_ops.protocol.regression import (
+    LaterChange,
+    Regression,
+    RegressionCheck,
+    ServiceUpdates,
+    SuspectedUpdate,
+    Tally,
+)
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
 from nanny_ops.protocol.updater import MAX_UPDATERS, TROUBLE, Updater, UpdaterResult, VersionFile
@@ -343,6 +351,10 @@ class PatchReport:
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: With ``undo_losses``: the updates behind the ports that others use, which are the suspects if a client breaks.
     port_owners: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
+    #: Of a dry run with ``regression_check``: its result.
+    regression_check: RegressionCheck | None = None
+    #: Of a patch with a health check: the services and jobs that use its updates.
+    service_updates: Annotated[list[ServiceUpdates], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Packages that it was to install in a version that no canary got.
     untested: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     installed: InstalledReport | None = None
@@ -457,6 +469,7 @@ LISTED = {
     "evidence": SavedEvidence,
     "suspects": Suspect,
     "port_owners": Suspect,
+    "service_updates": ServiceUpdates,
     "cautions": Caution,
     "clients": ClientResult,
     "images": ImageUpdate,
@@ -497,7 +510,21 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report["updaters"] = [_restored_updater(item) for item in updaters]
     if (upgrade := report.get("release_upgrade")) is not None:
         report["release_upgrade"] = _restored_upgrade(upgrade)
+    if (check := report.get("regression_check")) is not None:
+        regressions = [restored_regression(item) for item in check.get("regressions", ())]
+        report["regression_check"] = RegressionCheck(**_known(RegressionCheck, check) | {"regressions": regressions})
     return PatchReport(**report)
+
+
+def restored_regression(values: Mapping[str, Any]) -> Regression:
+    """Convert the JSON of a regression back; unknown keys are ignored."""
+    found = _known(Regression, values)
+    found["suspects"] = [SuspectedUpdate(**_known(SuspectedUpdate, item)) for item in found.get("suspects", ())]
+    found["later_changes"] = [LaterChange(**_known(LaterChange, item)) for item in found.get("later_changes", ())]
+    for name in ("count_before", "count_since"):
+        if found.get(name) is not None:
+            found[name] = Tally(**_known(Tally, found[name]))
+    return Regression(**found)
 
 
 def _restored_updater(values: Mapping[str, Any]) -> Updater:

@@ -162,6 +162,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             tries_health_check=spec.tries_health_check,
             reads_connections=spec.reads_connections,
             client=spec.client,
+            regression_check=spec.regression_check,
             reboot=spec.reboot,
             search_rollbacks=spec.search_rollbacks,
             known_inventory=spec.known_inventory,

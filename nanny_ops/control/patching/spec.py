@@ -9,6 +9,7 @@ from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
 from nanny_ops.protocol.patch_order import OPTIONS, Hold, PatchOptions, VersionLimit
+from nanny_ops.protocol.regression import RegressionOrder
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from nanny_ops.protocol.updater import UpdaterPlan, is_application
@@ -64,6 +65,7 @@ class PatchSpec(PatchOptions):
     tries_health_check: bool = False
     reads_connections: bool = False
     client: ClientCheck | None = None
+    regression_check: RegressionOrder | None = None
     reboot: Literal["never", "if-required", "always"] = "never"
     search_rollbacks: int = 0
     #: Whether it is the last look of its rollout at a target that has passed.

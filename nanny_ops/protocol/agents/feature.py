@@ -86,6 +86,8 @@ CLONE_ONLY = "clone-only"
 STRICT_POLICY = "strict-policy"
 #: Reports the connections of guests, and checks a guest around the change of its server.
 CLIENT_CHECK = "client-check"
+#: Looks for regressions in the days after a patch.
+REGRESSION_CHECK = "regression-check"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -119,6 +121,7 @@ FEATURES: dict[str, str] = {
     IMAGES: "update_images, which other agents ignore",
     UPDATERS: "run_updaters, which other agents ignore",
     CLIENT_CHECK: "nothing; the clients of a patched server are checked",
+    REGRESSION_CHECK: "nothing; a patched target is observed for a week",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
@@ -153,6 +156,7 @@ ANNOUNCED: tuple[str, ...] = (
     WAY_BACK_CHECK,
     CARRIED_BASELINE,
     CLIENT_CHECK,
+    REGRESSION_CHECK,
     UPDATERS,
     UNDO_LOSSES,
 )

@@ -1,0 +1,128 @@
+"""Regressions: the symptoms that a node finds in the days after a patch has passed its health check.
+
+Times are UTC in ISO 8601, and empty if unknown. Words such as ``signal`` are strings, since a newer agent may add one.
+"""
+
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Annotated
+
+from annotated_types import Ge, Le, MaxLen
+
+Word = Annotated[str, MaxLen(64)]
+Name = Annotated[str, MaxLen(255)]
+Sentence = Annotated[str, MaxLen(1024)]
+Count = Annotated[int, Ge(0), Le(2**53)]
+
+#: For how long after a patch a new symptom is put down to it. An open one is followed for longer.
+OBSERVATION_PERIOD = timedelta(days=7)
+#: Maximum number of entries in the lists of a check, and of the packages that one service uses.
+MAX_ENTRIES, MAX_USED = 64, 200
+#: The states of a regression. ``UNUSED`` is still open: a suspect has changed, but no client or run has tried it since.
+FAILS, UNUSED, ENDED = "fails", "unused", "ended"
+#: The signals that are counted in logs. Any other one is a state, which each check sees anew.
+COUNTED = frozenset({"job", "process", "request", "error_line"})
+
+
+@dataclass(frozen=True, kw_only=True)
+class RegressionOrder:
+    """Makes a dry run a regression check too."""
+
+    #: Run no script, so that the result says nothing about pending updates.
+    alone: bool = False
+    #: The target's last patch that has passed. A node that has not run it gets its state before with the lease.
+    patch_id: Name = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class SuspectedUpdate:
+    """An update that may have caused a regression."""
+
+    name: Name
+    version: Name = ""
+    old_version: Name = ""
+    #: As in ``Suspect``.
+    why: Word = ""
+    patch_id: Name = ""
+    #: False once a downgrade, a rollback or a newer update has replaced that version.
+    is_installed: bool = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class LaterChange:
+    """A change since the patch that no patch has made."""
+
+    #: ``package`` or ``configuration``.
+    kind: Word
+    #: The name of the package, or the path of the file.
+    name: Name
+    at: Word = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Tally:
+    """The events of one subject that went well, and those that failed."""
+
+    good: Count = 0
+    bad: Count = 0
+
+
+@dataclass(frozen=True, kw_only=True)
+class Regression:
+    """One symptom."""
+
+    #: The same in each check of the target, also after further patches.
+    key: Name
+    #: One of :data:`COUNTED`, or a state: service, port, socket, cluster, timer, page, answer, check, probe.
+    signal: Word
+    #: Such as ``export.service`` or ``GET /notes/``; and the service or job behind it, empty if that is unknown.
+    subject: Name
+    service: Name = ""
+    state: Word = FAILS
+    #: The patch of the likeliest suspect, or else the last one before the symptom began.
+    patch_id: Name = ""
+    #: The first and the latest failure.
+    since: Word = ""
+    last_at: Word = ""
+    #: A sentence on what fails, and one on how it was before.
+    text: Sentence = ""
+    before: Sentence = ""
+    #: Null for a state.
+    count_before: Tally | None = None
+    count_since: Tally | None = None
+    #: A masked line of a log.
+    quote: Sentence = ""
+    #: A weak symptom is shown, but is no reason for a message or a hold.
+    is_weak: bool = False
+    #: Whether a client could have brought it about, as with failed requests and crashes.
+    strangers_can_cause: bool = False
+    #: The likeliest first; empty if its service uses no update.
+    suspects: Annotated[list[SuspectedUpdate], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    later_changes: Annotated[list[LaterChange], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+
+    @property
+    def is_open(self) -> bool:
+        """Return whether nothing has shown its end yet."""
+        return self.state != ENDED
+
+
+@dataclass(frozen=True, kw_only=True)
+class RegressionCheck:
+    """The result of one regression check."""
+
+    #: The patches that the node still observes, the oldest first; empty if it has nothing to compare with.
+    patch_ids: Annotated[list[Name], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: All that this node knows: the open ones, also if they could not be read this time, and those that have ended.
+    regressions: Annotated[list[Regression], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: A sentence for each part that could not be read.
+    unread: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ServiceUpdates:
+    """The packages of one patch that a service or job uses."""
+
+    service: Name
+    is_job: bool = False
+    #: The closest first: its own package comes before a library.
+    packages: Annotated[list[Name], MaxLen(MAX_USED)] = field(default_factory=list)
