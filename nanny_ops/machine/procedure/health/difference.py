@@ -90,6 +90,14 @@ def find(course: Course, now: Look, unsteady: Collection[tuple[str, str]]) -> li
     return outage.excuse(found, course.before.network, now.network)
 
 
+def lost_states(before: Look, now: Look, unsteady: Collection[tuple[str, str]]) -> list[Finding]:
+    """Return the states that one look shows as lost, such as a service or a page; for a check that does not watch."""
+    course = Course(before)
+    course.add(now, 0)
+    lost = [finding for finding in find(course, now, unsteady) if finding.change.lost]
+    return [finding for finding in lost if finding.change.how not in (*LATENT, "deserted", "refusing")]
+
+
 def _of_services(steady: list[Item], services: Services, containers: Containers) -> list[Finding]:
     """Return what has become of the services and containers that worked before the patch."""
     found = []

@@ -1,7 +1,7 @@
 """One look at a target: what it serves, how its services are doing, and whether they could start again."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import NamedTuple
@@ -104,19 +104,19 @@ class Look:
     @cached_property
     def containers(self) -> dict[str, Container]:
         """Return Docker's containers by name."""
-        exits = {name: code for name, code in self._rows("died", 2)}  # noqa: C416  the rows are lists
-        return container.parse((row for (row,) in self._rows("container", 1)), exits)
+        exits = {name: code for name, code in self.fields("died", 2)}  # noqa: C416  the rows are lists
+        return container.parse((row for (row,) in self.fields("container", 1)), exits)
 
     @property
     def engine(self) -> Engine | None:
         """Return Docker's engine; None if none runs."""
-        found = self._rows("engine", 2)
+        found = self.fields("engine", 2)
         return next((Engine(unit.number(pid), unit.number(since) if since else None) for pid, since in found), None)
 
     @property
     def proof(self) -> str | None:
         """Return why a container could not be started; empty if one could, and None if that was not tried."""
-        return next((problem.strip() for (problem,) in self._rows("proof", 1)), None)
+        return next((problem.strip() for (problem,) in self.fields("proof", 1)), None)
 
     @cached_property
     def served(self) -> Profile:
@@ -151,17 +151,17 @@ class Look:
     @property
     def time(self) -> int:
         """Return the target's clock in seconds since 1970; 0 if unknown."""
-        return next((unit.number(seconds) for seconds, _boot in self._rows("now", 2)), 0)
+        return next((unit.number(seconds) for seconds, _boot in self.fields("now", 2)), 0)
 
     @property
     def boot(self) -> str:
         """Return a word that differs after each boot."""
-        return next((boot for _seconds, boot in self._rows("now", 2)), "")
+        return next((boot for _seconds, boot in self.fields("now", 2)), "")
 
     @property
     def checks(self) -> dict[tuple[str, str], str]:
         """Return what would keep a service from starting, by service and kind of check; empty if the check passed."""
-        return {(name, kind): problem.strip() for name, kind, problem in self._rows("check", 3)}
+        return {(name, kind): problem.strip() for name, kind, problem in self.fields("check", 3)}
 
     @cached_property
     def listeners(self) -> list[Listener]:
@@ -181,12 +181,12 @@ class Look:
     @property
     def proxied_ports(self) -> set[str]:
         """Return the local ports to which the configuration of a running proxy passes, such as ``tcp/3000``."""
-        return {f"tcp/{port}" for kind in ("upstream", "backend") for (port,) in self._rows(kind, 1)}
+        return {f"tcp/{port}" for kind in ("upstream", "backend") for (port,) in self.fields(kind, 1)}
 
     @cached_property
     def next_runs(self) -> dict[str, float]:
         """Return when a timer next starts each job."""
-        latest_first = sorted(self._rows("next_run", 2), reverse=True)  # a job may have several timers
+        latest_first = sorted(self.fields("next_run", 2), reverse=True)  # a job may have several timers
         return {name: unit.seconds_of(time) for name, time in latest_first}
 
     @cached_property
@@ -202,32 +202,32 @@ class Look:
     @property
     def port_rivals(self) -> set[str]:
         """Return the enabled services that have failed, and have logged that their address is in use."""
-        return {name for (name,) in self._rows("port_in_use", 1)}
+        return {name for (name,) in self.fields("port_in_use", 1)}
 
     @property
     def own_units(self) -> set[str]:
         """Return the running services that are no part of the distribution."""
-        return {name for (name,) in self._rows("own", 1)}
+        return {name for (name,) in self.fields("own", 1)}
 
     @cached_property
     def web(self) -> set[str]:
         """Return ``remote`` if a web server passes requests to other machines, ``streams`` if it carries no HTTP."""
-        return {word for (word,) in self._rows("web", 1)}
+        return {word for (word,) in self.fields("web", 1)}
 
     @property
     def logs(self) -> dict[str, int]:
         """Return the size of each log file."""
-        return {path: unit.number(size) for path, size in self._rows("log", 2)}
+        return {path: unit.number(size) for path, size in self.fields("log", 2)}
 
     @property
     def errors(self) -> dict[str, int]:
         """Return how many errors each service has logged: in the hour before the first look, else in 20 seconds."""
-        return {name: unit.number(count) for name, count in self._rows("errors", 2)}
+        return {name: unit.number(count) for name, count in self.fields("errors", 2)}
 
     @property
     def has_journal(self) -> bool:
         """Return whether :attr:`errors` could be read."""
-        return ["journal"] not in self._rows("unread", 1) and not self.lacks_journal
+        return ["journal"] not in self.fields("unread", 1) and not self.lacks_journal
 
     @property
     def lacks_journal(self) -> bool:
@@ -237,7 +237,7 @@ class Look:
     @cached_property
     def error_times(self) -> dict[str, LastErrors]:
         """Return when each service has logged its third last and its last error; 0 if that is over 3 minutes ago."""
-        rows = self._rows("error_times", 3)
+        rows = self.fields("error_times", 3)
         return {name: LastErrors(unit.number(third), unit.number(last)) for name, third, last in rows}
 
     @property
@@ -250,36 +250,36 @@ class Look:
         """Return the telling errors since the patch that the journal of their service did not have before."""
         return [
             TellingError(name, kind, unit.seconds_of(first), unit.seconds_of(last), line)
-            for name, kind, first, last, line in self._rows("telling_journal", 5)
+            for name, kind, first, last, line in self.fields("telling_journal", 5)
         ]
 
     @property
     def journal_begins(self) -> dict[str, int]:
         """Return the time of the oldest line of each service with a telling error, if all its lines were read."""
-        return {name: unit.number(time) for name, time in self._rows("journal_begins", 2)}
+        return {name: unit.number(time) for name, time in self.fields("journal_begins", 2)}
 
     @property
     def telling_in_files(self) -> list[TellingError]:
         """Return the telling errors that stand only near the end of a log file."""
         return [
             TellingError(path, kind, unit.number(first), unit.number(last), line)
-            for path, kind, first, last, line in self._rows("telling_file", 5)
+            for path, kind, first, last, line in self.fields("telling_file", 5)
         ]
 
     @property
     def file_begins(self) -> dict[str, int]:
         """Return how far back the older copies of each log file with a telling error reach, if it has any."""
-        return {path: unit.number(time) for path, time in self._rows("file_begins", 2)}
+        return {path: unit.number(time) for path, time in self.fields("file_begins", 2)}
 
     @property
     def unloaded_modules(self) -> set[tuple[str, str]]:
         """Return the keys of the :attr:`native_modules` that their running service has not loaded."""
-        return {(name, package) for name, package in self._rows("unloaded", 2)}
+        return {(name, package) for name, package in self.fields("unloaded", 2)}
 
     @cached_property
     def native_modules(self) -> dict[tuple[str, str], NativeModule]:
         """Return the native modules by service and package."""
-        return {(name, package): NativeModule(*rest) for name, package, *rest in self._rows("native", 6)}
+        return {(name, package): NativeModule(*rest) for name, package, *rest in self.fields("native", 6)}
 
     @property
     def has_signs(self) -> bool:
@@ -289,7 +289,7 @@ class Look:
     @cached_property
     def traffic(self) -> dict[str, Traffic]:
         """Return the traffic of each TCP port that listens, also of those that the profile leaves out."""
-        rows = self._rows("traffic", 3)
+        rows = self.fields("traffic", 3)
         return {name: Traffic(unit.number(waiting), unit.number(clients)) for name, waiting, clients in rows}
 
     @cached_property
@@ -305,67 +305,67 @@ class Look:
     @property
     def logged_intake(self) -> list[tuple[str, str]]:
         """Return the logs that show data from outside in the last 15 minutes, each with ``mail`` or ``web``."""
-        return [(source, kind) for source, kind in self._rows("intake", 2)]
+        return [(source, kind) for source, kind in self.fields("intake", 2)]
 
     @property
     def statements(self) -> set[str]:
         """Return the processes of PostgreSQL that are changing data or tables."""
-        return {pid for (pid,) in self._rows("statement", 1)}
+        return {pid for (pid,) in self.fields("statement", 1)}
 
     @property
     def stopped(self) -> dict[str, set[int]]:
         """Return the processes that a signal has stopped, by their service."""
         found: dict[str, set[int]] = {}
-        for pid, name in self._rows("stopped", 2):
+        for pid, name in self.fields("stopped", 2):
             found.setdefault(name, set()).add(unit.number(pid))
         return found
 
     @cached_property
     def erring(self) -> dict[str, LastErrors]:
         """Return the log files that were written within a day, and have three errors near their end."""
-        rows = self._rows("erring", 3)
+        rows = self.fields("erring", 3)
         return {path: LastErrors(unit.number(third), unit.number(last)) for path, third, last in rows}
 
     @cached_property
     def activated(self) -> dict[str, str]:
         """Return the service of each port that systemd holds."""
-        return {port: name for port, name in self._rows("activated", 2)}  # noqa: C416  the rows are lists
+        return {port: name for port, name in self.fields("activated", 2)}  # noqa: C416  the rows are lists
 
     @cached_property
     def address(self) -> str:
         """Return the IPv4 address of the target's first interface; empty if it has none."""
-        return next((text for (text,) in self._rows("address", 1) if re.fullmatch(r"\d{1,3}(\.\d{1,3}){3}", text)), "")
+        return next((text for (text,) in self.fields("address", 1) if re.fullmatch(r"\d{1,3}(\.\d{1,3}){3}", text)), "")
 
     @property
     def trusts_itself(self) -> bool:
         """Return whether fail2ban, if it runs, ignores the target's own addresses."""
-        return not any(self._rows("guard", 1))
+        return not any(self.fields("guard", 1))
 
     @property
     def zones(self) -> list[tuple[str, str]]:
         """Return the primary zones of DNS servers, each after the server's program; only the first look has them."""
-        return [(program, zone) for program, zone in self._rows("zone", 2)]
+        return [(program, zone) for program, zone in self.fields("zone", 2)]
 
     @property
     def secondary_zones(self) -> list[tuple[str, str]]:
         """Return the zones that DNS servers copy from others, as :attr:`zones` does the primary ones."""
-        return [(program, zone) for program, zone in self._rows("secondary", 2)]
+        return [(program, zone) for program, zone in self.fields("secondary", 2)]
 
     @property
     def without_localhost(self) -> set[str]:
         """Return the DNS servers that do not answer for ``localhost`` by themselves, or may cease to."""
-        return {program for (program,) in self._rows("no_localhost", 1)}
+        return {program for (program,) in self.fields("no_localhost", 1)}
 
     @property
     def publishers(self) -> dict[str, str]:
         """Return for each broker whose log says so whether its publishers are ``accepted`` or ``blocked``."""
-        return {name: state for name, state in self._rows("publishers", 2)}  # noqa: C416  the rows are lists
+        return {name: state for name, state in self.fields("publishers", 2)}  # noqa: C416  the rows are lists
 
     @cached_property
     def databases(self) -> dict[str, Answer]:
         """Return what the databases have answered to root, by the path of their socket."""
         found: dict[str, Answer] = {}
-        for protocol, path, step, problem, said in self._rows("answer", 5):
+        for protocol, path, step, problem, said in self.fields("answer", 5):
             socket = self.served.find("socket", path)
             answer = found.setdefault(path, Answer(protocol=protocol, unit=self._database_unit(protocol, socket)))
             answer.steps[step] = Outcome(problem, masked_text(said).strip(), is_firm=not answer.steps)
@@ -379,7 +379,7 @@ class Look:
     @property
     def plugins(self) -> dict[str, tuple[int, str]]:
         """Return the exit code and the first line of each of the admin's own checks."""
-        return {name: (unit.number(code), masked_text(said).strip()) for name, code, said in self._rows("plugin", 3)}
+        return {name: (unit.number(code), masked_text(said).strip()) for name, code, said in self.fields("plugin", 3)}
 
     def _database_unit(self, protocol: str, socket: Item | None) -> str:
         """Return the service behind a database's socket, which systemd may hold for it."""
@@ -392,9 +392,17 @@ class Look:
         """Return the unit that has a name, also as an alias."""
         return self.units.get(name) or next((one for one in self.units.values() if name in one.aliases), None)
 
-    def _rows(self, kind: str, count: int) -> Iterable[list[str]]:
-        split = (row.split("\t") for row in self.rows)
-        return (fields[1:] for fields in split if fields[0] == kind and len(fields) == count + 1)
+    def fields(self, tag: str, count: int) -> list[list[str]]:
+        """Return the fields of the rows that begin with a tag, and have so many after it."""
+        return self._by_tag.get((tag, count), [])
+
+    @cached_property
+    def _by_tag(self) -> dict[tuple[str, int], list[list[str]]]:
+        found: dict[tuple[str, int], list[list[str]]] = {}
+        for row in self.rows:
+            tag, *values = row.split("\t")
+            found.setdefault((tag, len(values)), []).append(values)
+        return found
 
 
 def queries(
