@@ -13,7 +13,7 @@ Line = Literal["updates", "after a failure"]
 
 @dataclass(frozen=True, kw_only=True)
 class Option:
-    """The declaration of an option; all but ``since`` is only for a flag that is off by default."""
+    """The declaration of an option; all but ``since`` and ``help`` is only for a flag that is off by default."""
 
     #: The release that has added it. At its default, a later option is neither sent nor part of a plan's hash.
     since: Release = FIRST_RELEASE

@@ -9,6 +9,7 @@ from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.dependency import ClientCheck
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.explanation import Explanation
 from nanny_ops.protocol.operation import Claim
 from nanny_ops.protocol.package_name import is_for_package_manager
@@ -132,6 +133,10 @@ class PatchRecord(PatchOptions):
     limit: VersionLimit | None = None
     #: Upgrades the guest to its next release, by the agent's own script in place of ``script_id``.
     release_upgrade: ReleaseUpgrade | None = None
+    #: Takes these recent updates back, and installs nothing; only for an agent with the feature ``downgrade``.
+    downgrade: Downgrade | None = None
+    #: Off unless it is sent: an older control plane could neither use the saved packages nor switch them off.
+    save_packages: bool = False
     #: Only with this may ``exclude`` have patterns of images.
     images: ImagePlan | None = None
     #: Only with this are the guest's updaters listed, and may ``exclude`` have patterns of applications.

@@ -116,6 +116,10 @@ class PatchOptions:
             help="Also roll back for a lost function, such as a page.",
         ),
     ] = False
+    #: With the probe ``services``: save the installed version of each replaced package for 14 days, for a downgrade.
+    save_packages: Annotated[
+        bool, Option(since=(0, 7), help="In a careful patch, save replaced packages for a downgrade.")
+    ] = True
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None

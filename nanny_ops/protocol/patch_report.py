@@ -8,6 +8,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
+from nanny_ops.protocol.downgrade import MAX_UPDATES, RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
@@ -74,6 +75,8 @@ REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
 NEXT_BOOT = "next_boot"
 #: The code for files that were changed on the target, and that an update replaces.
 OVERWRITTEN = "overwritten"
+#: The code for packages whose previous versions are not saved; after a dry run, for those that would not be.
+NOT_SAVED = "not_saved"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,7 +85,7 @@ class Caution:
 
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
-    #: next_boot; or old_kernels.
+    #: next_boot; not_saved; or old_kernels.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""
@@ -358,6 +361,10 @@ class PatchReport:
     #: Packages that it was to install in a version that no canary got.
     untested: Annotated[list[Name], MaxLen(MAX_PATHS)] = field(default_factory=list)
     installed: InstalledReport | None = None
+    #: The updates of the last 14 days that are still installed, by the node's record; null if the job has not looked.
+    recent_updates: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] | None = None
+    #: The updates that this job has taken back: on order, or by itself with ``auto_downgrade``.
+    downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
     #: What Docker runs in the guest after the job; null if the job has not looked.
     applications: Applications | None = None
     #: With ``update_images``: what happened to the image of each service.
@@ -474,6 +481,9 @@ LISTED = {
     "clients": ClientResult,
     "images": ImageUpdate,
     "updater_results": UpdaterResult,
+    "service_changes": ServiceChange,
+    "intake": Intake,
+    "connections": Connection,
 }
 SINGLE = {
     "watch": Watch,
@@ -492,22 +502,19 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
     """Convert the JSON of a report back to a report; unknown keys are ignored."""
     report = _known(PatchReport, values)
     for name, kind in LISTED.items():
-        report[name] = [kind(**_known(kind, item)) for item in report.get(name, ())]
+        if report.get(name):
+            report[name] = [kind(**_known(kind, item)) for item in report[name]]
     for name, single in SINGLE.items():
         report[name] = None if report.get(name) is None else single(**_known(single, report[name]))
     if report["watch"] is not None:
         lost = [ServiceChange(**_known(ServiceChange, item)) for item in values["watch"].get("lost", ())]
         report["watch"] = replace(report["watch"], lost=lost)
-    if (changes := report.get("service_changes")) is not None:
-        report["service_changes"] = [ServiceChange(**_known(ServiceChange, item)) for item in changes]
-    if (intake := report.get("intake")) is not None:
-        report["intake"] = [Intake(**_known(Intake, item)) for item in intake]
-    if (connections := report.get("connections")) is not None:
-        report["connections"] = [Connection(**_known(Connection, item)) for item in connections]
     if (applications := report.get("applications")) is not None:
         report["applications"] = restored_applications(applications)
     if (updaters := report.get("updaters")) is not None:
         report["updaters"] = [_restored_updater(item) for item in updaters]
+    for name in filter(report.get, ("recent_updates", "downgraded")):
+        report[name] = [_restored_update(item) for item in report[name]]
     if (upgrade := report.get("release_upgrade")) is not None:
         report["release_upgrade"] = _restored_upgrade(upgrade)
     if (check := report.get("regression_check")) is not None:
@@ -525,6 +532,11 @@ def restored_regression(values: Mapping[str, Any]) -> Regression:
         if found.get(name) is not None:
             found[name] = Tally(**_known(Tally, found[name]))
     return Regression(**found)
+
+
+def _restored_update(values: Mapping[str, Any]) -> RecentUpdate:
+    packages = [ReplacedPackage(**_known(ReplacedPackage, item)) for item in values.get("packages", ())]
+    return RecentUpdate(**_known(RecentUpdate, values) | {"packages": packages})
 
 
 def _restored_updater(values: Mapping[str, Any]) -> Updater:

@@ -187,11 +187,14 @@ def _table(policy: Policy, found: dict[str, Any]) -> str:
     rows += [("readable folders", ", ".join(found["folders"]))] if policy.folders else []
     rollbacks = "not allowed" if policy.refuses_rollbacks() else "allowed; ordered_rollbacks = false forbids them"
     rows.append(("ordered rollbacks", rollbacks))
+    may_downgrade = policy.downgrades and not policy.refuses_rollbacks()
+    rows.append(("ordered downgrades", "allowed; downgrades = false forbids them" if may_downgrade else "not allowed"))
     for name, feature, is_allowed in (
         ("image updates", "images", policy.images),
         ("updaters", "updaters", policy.updaters),
         ("rehearsals", "rehearsals", policy.rehearsals),
         ("bind snapshots", "bind-snapshots", policy.bind_snapshots),
+        ("host downgrades", "host-downgrades", policy.host_downgrades),
         ("release upgrades", "release-upgrades", RELEASE_UPGRADE in policy.operations),
     ):
         rows.append((name, "allowed" if is_allowed else f"not allowed; 'nanny-agent allow {feature}' allows them"))

@@ -80,6 +80,9 @@ class Policy:
     offline_windows: bool = False
     #: False forbids orders to roll a guest back; a patch that fails is still rolled back.
     ordered_rollbacks: bool = True
+    #: False forbids all downgrades, and no package is saved; the host's own packages need the second key too.
+    downgrades: bool = True
+    host_downgrades: bool = False
     #: Whether a patch may update the images of Compose projects, and remove those that it has replaced.
     images: bool = False
     #: Whether a patch may run the updaters of applications in guests; that of community-scripts runs unsigned code.
@@ -241,6 +244,8 @@ def report(policy: Policy, path: str) -> PolicyReport:
         dry_runs_anytime=policy.dry_runs_anytime,
         offline_windows=policy.offline_windows,
         ordered_rollbacks=policy.ordered_rollbacks,
+        downgrades=policy.downgrades,
+        host_downgrades=policy.host_downgrades,
         images=policy.images,
         updaters=policy.updaters,
         rehearsals=policy.rehearsals,
@@ -349,6 +354,8 @@ _READERS: dict[str, Callable[[str, str, Any], Any]] = {
     "dry_runs_anytime": _boolean,
     "offline_windows": _boolean,
     "ordered_rollbacks": _boolean,
+    "downgrades": _boolean,
+    "host_downgrades": _boolean,
     "images": _boolean,
     "updaters": _boolean,
     "rehearsals": _boolean,

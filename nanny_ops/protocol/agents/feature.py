@@ -70,6 +70,8 @@ WATCH = "watch"
 CARRIED_BASELINE = "carried-baseline"
 #: Takes a lost function for broken if the order says so, and reports the data that a guest takes from outside.
 UNDO_LOSSES = "undo-losses"
+#: Saves the packages that a patch replaces, and downgrades to them.
+DOWNGRADE = "downgrade"
 #: Upgrades a Debian guest to the next release.
 RELEASE_UPGRADE = "release-upgrade"
 #: Lets an upgrade that has failed wait for a repair.
@@ -116,6 +118,7 @@ FEATURES: dict[str, str] = {
     WATCH: "the comparison after a reboot, and the rollback that may follow it",
     CARRIED_BASELINE: "that comparison for a guest that is on another node by then",
     UNDO_LOSSES: "undo_losses, which other agents ignore",
+    DOWNGRADE: "downgrades; other agents ignore save_packages and auto_downgrade",
     RELEASE_UPGRADE: "release upgrades",
     REPAIR_WAIT: "wait_for_repair_seconds of a release upgrade",
     IMAGES: "update_images, which other agents ignore",
@@ -159,4 +162,5 @@ ANNOUNCED: tuple[str, ...] = (
     REGRESSION_CHECK,
     UPDATERS,
     UNDO_LOSSES,
+    DOWNGRADE,
 )

@@ -23,7 +23,14 @@ JOB_PRIVILEGES = (
 )
 #: What ``nanny-agent allow`` and ``withdraw`` switch.
 PolicyFeature = Literal[
-    "images", "updaters", "rehearsals", "bind-snapshots", "release-upgrades", "own-scripts", "own-scripts-on-host"
+    "images",
+    "updaters",
+    "rehearsals",
+    "bind-snapshots",
+    "release-upgrades",
+    "host-downgrades",
+    "own-scripts",
+    "own-scripts-on-host",
 ]
 POLICY_FEATURES: dict[PolicyFeature, str] = {
     "images": "update the images of Docker Compose projects",
@@ -31,6 +38,7 @@ POLICY_FEATURES: dict[PolicyFeature, str] = {
     "rehearsals": "try a patch on a clone of its container first",
     "bind-snapshots": "snapshot containers with bind mounts, by inner functions of Proxmox VE",
     "release-upgrades": "upgrade a guest to its next release",
+    "host-downgrades": "downgrade the node's own packages on order",
     "own-scripts": "run operators' scripts and hooks in guests",
     "own-scripts-on-host": "run them on the host, as root",
 }
@@ -150,6 +158,9 @@ class PolicyReport:
     offline_windows: bool = False
     #: False if the owner forbids orders to roll a guest back, whatever ``operations`` allows.
     ordered_rollbacks: bool = True
+    #: False if the owner forbids all downgrades; those of the node's own packages need ``host_downgrades`` too.
+    downgrades: bool = True
+    host_downgrades: bool = False
     #: Whether patches may update the images of Docker Compose projects.
     images: bool = False
     #: Whether patches may run the updaters of applications in guests.
@@ -166,6 +177,24 @@ class PolicyReport:
     proxmox_error: Annotated[str, MaxLen(1024)] = ""
     #: The privileges for changes that the daemon's own token holds although it has a helper; null if not reported.
     surplus_privileges: Words | None = None
+
+
+def refuses_downgrade(policy: PolicyReport, target: str, subject: str = "The local policy") -> str:
+    """Return why no downgrade may be ordered for a target that may be patched; empty if one may.
+
+    A downgrade undoes updates as a rollback does, so a policy that forbids ordered rollbacks forbids it too.
+    """
+    if not policy.downgrades:
+        return f"{subject} does not allow downgrades (downgrades = false)."
+    if not policy.ordered_rollbacks:
+        return f"{subject} allows neither rollbacks nor downgrades on order (ordered_rollbacks = false)."
+    is_limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
+    if is_limited and "rollback" not in (policy.operations or ()):
+        return f"{subject} limits scripts, and nobody signs a downgrade. {how_to_allow_order('rollback', policy.file)}"
+    if target == "host" and not policy.host_downgrades:
+        how = how_to_allow_feature("host-downgrades")
+        return f"{subject} does not allow downgrades of the node's own packages. {how}"
+    return ""
 
 
 def has_chosen_scripts(policy: PolicyReport) -> bool:

@@ -32,7 +32,7 @@ OF_UPDATERS = (
 )
 #: The features that need the mode apply.
 OF_CHANGES: frozenset[PolicyFeature] = frozenset(
-    {"images", "updaters", "rehearsals", "bind-snapshots", "release-upgrades"}
+    {"images", "updaters", "rehearsals", "bind-snapshots", "release-upgrades", "host-downgrades"}
 )
 
 

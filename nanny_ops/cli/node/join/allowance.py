@@ -27,7 +27,8 @@ DEFAULT: Allowance = "guests"
 STRICT = "own_scripts = []"
 #: What ``nanny-agent allow`` and ``withdraw`` add to a policy, which does not make it an edited one.
 _OF_FEATURES = re.compile(
-    r'(?m)^(images|updaters|rehearsals|bind_snapshots|own_scripts|folders) = [^#\n]*\n|, "release-upgrade"'
+    r"(?m)^(images|updaters|rehearsals|bind_snapshots|host_downgrades|own_scripts|folders) = [^#\n]*\n"
+    r'|, "release-upgrade"'
 )
 
 

@@ -17,6 +17,7 @@ def allowed_by(rules: Policy) -> dict[PolicyFeature, bool]:
         "updaters": rules.updaters,
         "rehearsals": rules.rehearsals,
         "bind-snapshots": rules.bind_snapshots,
+        "host-downgrades": rules.host_downgrades,
         "release-upgrades": OPERATION in rules.operations,
         "own-scripts": rules.own_scripts is None or GUESTS in rules.own_scripts,
         "own-scripts-on-host": rules.allows_own_scripts(HOST),
@@ -27,7 +28,7 @@ def changed(text: str, features: Collection[str], *, allow: bool) -> str:
     """Return the text of a policy that allows some features and folders, or does not. Raises SettingsError."""
     rules = policy_file.parse(text)
     missing = [name for name, is_allowed in allowed_by(rules).items() if name in features and is_allowed != allow]
-    for key in ("images", "updaters", "rehearsals", "bind-snapshots"):
+    for key in ("images", "updaters", "rehearsals", "bind-snapshots", "host-downgrades"):
         if key in missing:
             text = toml_edit.with_value(text, key.replace("-", "_"), allow)
     if "release-upgrades" in missing:

@@ -100,6 +100,8 @@ def allowed(policy: Mapping[str, Any] | None) -> list[str]:
         *(["image updates: allowed"] if policy.get("images") else []),
         *(["updaters: allowed"] if policy.get("updaters") else []),
         *(["rehearsals: allowed"] if policy.get("rehearsals") else []),
+        *([] if policy.get("downgrades", True) else ["downgrades: not allowed"]),
+        *(["host downgrades: allowed"] if policy.get("host_downgrades") else []),
         *(["bind snapshots: allowed"] if policy.get("bind_snapshots") else []),
         *([f"readable folders: {', '.join(policy['folders'])}"] if policy.get("folders") else []),
         *([f"read only: {join_first(policy['read_only'], 20, hint)}"] if policy.get("read_only") else []),

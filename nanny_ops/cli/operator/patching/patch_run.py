@@ -25,7 +25,7 @@ from nanny_ops.protocol.logic import careful as careful_defaults
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import parse_vmid
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT
-from nanny_ops.protocol.patch_order import DECLARED, DEFAULT_LOCK_TIMEOUT, Conffiles, Protect, Rollback
+from nanny_ops.protocol.patch_order import DECLARED, DEFAULT_LOCK_TIMEOUT, Conffiles, PatchOptions, Protect, Rollback
 
 TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
 Words = list[str] | None
@@ -54,7 +54,7 @@ T = TypeVar("T")
 def _with_flags(options: type[T]) -> type[T]:
     for name, text in FLAGS.items():
         options.__annotations__[name] = Annotated[bool, typer.Option(help=text, rich_help_panel=SAFETY_PANEL)]
-        setattr(options, name, False)
+        setattr(options, name, getattr(PatchOptions(), name))
     return options
 
 

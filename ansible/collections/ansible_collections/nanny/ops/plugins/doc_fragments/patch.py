@@ -105,6 +105,10 @@ options:
     description: Also roll back for a lost function, such as a page that is gone, if a restart does not bring it back.
     type: bool
     version_added: 0.6.0
+  save_packages:
+    description: With the probe C(services), save each replaced package for 14 days, for a downgrade. On by default.
+    type: bool
+    version_added: 0.7.0
   portainer_stacks:
     description: With C(update_images), also update the stacks of Portainer. A new careful schedule does so.
     type: bool

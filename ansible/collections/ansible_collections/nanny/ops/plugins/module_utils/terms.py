@@ -54,6 +54,7 @@ TERMS = {
     "backup_storage": {"type": "str"},
     "keep_backups": {"type": "bool"},
     "undo_losses": {"type": "bool"},
+    "save_packages": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},

@@ -1,0 +1,187 @@
+"""Downgrades: the recent updates of a target, the order that takes some back, and the rule for which may go back.
+
+Node and control plane ask the same functions. Only the node's answer counts, since it asks about its own record.
+"""
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Annotated, Literal
+
+from annotated_types import MaxLen, MinLen
+
+from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.text import clock
+from nanny_ops.protocol.updater import is_application
+
+Word = Annotated[str, MaxLen(64)]
+Name = Annotated[str, MaxLen(255)]
+
+#: For how long after its installation an update can be downgraded.
+SAVED_FOR = timedelta(days=14)
+#: Maximum number of updates of a target, and of packages in an update or an order.
+MAX_UPDATES, MAX_PACKAGES = 1000, 1000
+#: The ``action`` of a package that has gone back; its ``version`` is the older one.
+ACTION = "downgrade"
+#: Why the previous version of a package is not there, in words.
+WHY_NOT_SAVED = {
+    "no_room": "there was not enough disk space",
+    "failed": "it could not be repacked",
+    "gone": "its saved file has been removed since",
+}
+
+RefusalCode = Literal[
+    "kernel", "certificates", "image", "updater", "manager", "unknown", "expired", "not_saved", "vendor"
+]
+
+_KERNEL = re.compile(r"linux-(image|headers|modules|kbuild|generic|virtual)(-.*)?|(pve|proxmox)(-default)?-kernel.*")
+#: What a rebuild appends to a version without a Debian revision, such as ``+deb12u1``; ``+git1`` is new upstream code.
+_REBUILD = re.compile(r"\+(?!git|svn|hg|bzr|cvs|really)[a-z]+[0-9][0-9u.]*$")
+_ROLL_BACK = "Roll the guest back to its snapshot ('nanny-ops snapshot list'), or restore a backup."
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplacedPackage:
+    """A package that a patch has updated from ``old_version`` to ``version``."""
+
+    name: Name
+    old_version: Name
+    version: Name
+    #: Whether the update is a security fix; null if its repository does not say.
+    security: bool | None = None
+    #: Whether both versions are the distribution's own, of one stable release and no backports.
+    from_distribution: bool = False
+    #: A key of :data:`WHY_NOT_SAVED`; empty if the old version is saved.
+    not_saved: Word = ""
+
+    @property
+    def is_vendor_release(self) -> bool:
+        """Return whether the update may have migrated data, so that the old version cannot read it."""
+        return not self.from_distribution and upstream_version(self.old_version) != upstream_version(self.version)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecentUpdate:
+    """The packages of one source that one patch has replaced; they go back together."""
+
+    source: Name
+    packages: Annotated[list[ReplacedPackage], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+    #: The order that has installed them, and when, by its node's clock (UTC in ISO 8601).
+    patch_id: Annotated[str, MaxLen(128)] = ""
+    installed_at: Word = ""
+
+    @property
+    def is_vendor_release(self) -> bool:
+        """Return whether its downgrade needs ``allow_vendor``, and a new snapshot or backup."""
+        return any(package.is_vendor_release for package in self.packages)
+
+    def expires_at(self) -> datetime | None:
+        """Return until when it can be downgraded; None if its time cannot be read."""
+        installed = clock.parse_reported(self.installed_at)
+        return None if installed is None else installed + SAVED_FOR
+
+    def is_recent(self, now: datetime) -> bool:
+        """Return whether its 14 days still run."""
+        end = self.expires_at()
+        return end is not None and now < end
+
+    def has(self, name: str) -> bool:
+        """Return whether a name is that of its source or of one of its packages, with or without architecture."""
+        return name == self.source or any(name in (one.name, one.name.partition(":")[0]) for one in self.packages)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Downgrade:
+    """The updates that a patch order takes back. It names no version and no file: the node's record has those."""
+
+    #: Names of sources or of their packages.
+    packages: Annotated[list[Name], MinLen(1), MaxLen(MAX_PACKAGES)]
+    #: The patches that have installed them, so that a waiting order takes back no later update; empty means any.
+    patch_ids: Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+    #: Also take back a vendor's release. The job then demands a snapshot or backup that it has made itself.
+    allow_vendor: bool = False
+
+
+@dataclass(frozen=True)
+class Refusal:
+    """Why an update cannot be downgraded, and what to do instead; both are sentences."""
+
+    code: RefusalCode
+    reason: str
+    instead: str
+
+    @property
+    def text(self) -> str:
+        """Return both."""
+        return f"{self.reason} {self.instead}"
+
+
+def upstream_version(version: str) -> str:
+    """Return a version of dpkg without what its packager has added; the epoch stays."""
+    if "-" in version:
+        return version.rpartition("-")[0]
+    while _REBUILD.search(version):
+        version = _REBUILD.sub("", version)
+    return version
+
+
+def named(updates: Iterable[RecentUpdate], names: Sequence[str]) -> list[RecentUpdate]:
+    """Return the updates that these names of sources or packages stand for."""
+    return [update for update in updates if any(update.has(name) for name in names)]
+
+
+def refusal(
+    name: str, updates: Iterable[RecentUpdate], now: datetime, *, allow_vendor: bool = False, manager: str = "apt"
+) -> Refusal | None:
+    """Return why a source or package cannot be downgraded among a target's recent updates; None if it can."""
+    found = named(updates, [name])
+    for member in (name, *(package.name for update in found for package in update.packages)):
+        if never := refusal_by_name(member):
+            return never
+    if manager != "apt":
+        instead = "Use that package manager's own downgrade, such as 'dnf downgrade', and then hold the package."
+        return Refusal("manager", f"Only packages of apt are downgraded, and this system uses {manager}.", instead)
+    if not found:
+        reason = f"No careful patch of the last {SAVED_FOR.days} days has installed the present version of {name}."
+        return Refusal("unknown", reason, _by_hand(name))
+    return next(filter(None, (_of_update(update, now, allow_vendor=allow_vendor) for update in found)), None)
+
+
+def refusal_by_name(name: str) -> Refusal | None:
+    """Return why a package, image or application is never downgraded; None if that depends on its update."""
+    if is_image(name):
+        return Refusal(
+            "image", "An image is not downgraded, since its newer version may have migrated data.", _ROLL_BACK
+        )
+    if is_application(name):
+        return Refusal("updater", "The updater of an application has no way back.", _ROLL_BACK)
+    if name == "linux" or _KERNEL.fullmatch(name.partition(":")[0]):
+        instead = "Choose the previous kernel in the boot menu, or on a node with 'proxmox-boot-tool kernel pin'."
+        return Refusal("kernel", "A kernel is not downgraded, since the newer one would still boot.", instead)
+    if name == "ca-certificates":
+        reason = "ca-certificates is not downgraded, since the system would then trust fewer CAs than either version."
+        instead = "Put the missing CA into /usr/local/share/ca-certificates, and run 'update-ca-certificates'."
+        return Refusal("certificates", reason, instead)
+    return None
+
+
+def _of_update(update: RecentUpdate, now: datetime, *, allow_vendor: bool) -> Refusal | None:
+    if not update.is_recent(now):
+        reason = f"The update of {update.source} is older than {SAVED_FOR.days} days."
+        return Refusal("expired", reason, _by_hand(update.source))
+    for package in update.packages:
+        if package.not_saved:
+            why = WHY_NOT_SAVED.get(package.not_saved, package.not_saved)
+            reason = f"{package.name} {package.old_version} is not saved: {why}."
+            return Refusal("not_saved", reason, _by_hand(package.name))
+    for package in update.packages:
+        if package.is_vendor_release and not allow_vendor:
+            reason = f"{package.name} {package.version} is a vendor's release, which may have migrated its data."
+            instead = f"If its maker supports going back to {package.old_version}, add --allow-vendor (allow_vendor)."
+            return Refusal("vendor", reason, instead)
+    return None
+
+
+def _by_hand(name: str) -> str:
+    return f"Install an older version if 'apt-cache madison {name}' lists one, or go back to a snapshot or backup."
