@@ -1,5 +1,6 @@
 """The shell scripts of this folder, as queries that run inside a target."""
 
+import shlex
 from functools import cache
 from pathlib import Path
 
@@ -8,9 +9,12 @@ from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact
 
 #: Which service has which test of its configuration; it is put before the scripts that ask.
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
-#: The files whose functions a script needs.
+#: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
     "listeners": ("sites",),
+    "logs/sources": tuple(
+        f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events", "tallies")
+    ),
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),
     "plugins": ("own_program",),
@@ -41,13 +45,22 @@ def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd
     text = _text(name)
     if name in _ASK_INIT:
         text = f"{_init_functions(has_systemd=has_systemd)}\n{text}"
+    elif name == "logs/sources" and not has_systemd:  # all those functions would make it too long for a VM
+        text = f"{compact(INIT_SCRIPTS.read_text('ascii'))}\n{text}"
     return Query(argv=["sh", "-c", text, Path(name).name, *arguments], seconds=seconds, max_output=max_output)
 
 
 @cache
 def _text(name: str) -> str:
     parts = [*_PARTS.get(name, ()), name]
-    return compact("".join((Path(__file__).parent / f"{part}.sh").read_text("ascii") for part in parts))
+    return compact("".join(map(_part, parts)))
+
+
+def _part(name: str) -> str:
+    file = Path(__file__).parent / name
+    if file.suffix == ".awk":
+        return f"{file.stem}={shlex.quote(compact(file.read_text('ascii')))}\n"
+    return file.with_suffix(".sh").read_text("ascii")
 
 
 @cache

@@ -1,0 +1,68 @@
+"""The counted events of one subject in a log, and the observations that they stand for."""
+
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from nanny_ops.diagnosis.comparison import Observation
+
+#: ``work`` is a request that is known only by the words with which a service logs its success.
+Signal = Literal["job", "process", "request", "work", "error_line"]
+_ABILITIES: dict[Signal, str] = {
+    "job": "succeeds",
+    "process": "does not crash",
+    "request": "serves",
+    "work": "serves",
+    "error_line": "is not logged",
+}
+
+
+@dataclass(frozen=True)
+class Counts:
+    """The events of one period, in the order of ``tallies.awk``; times are seconds since 1970, or 0."""
+
+    good: int = 0
+    bad: int = 0
+    #: The failures that are the program's own beyond doubt, such as a status 500 or a segmentation fault.
+    certain: int = 0
+    #: The failures since the last success.
+    streak: int = 0
+    #: The successes between the first and the last failure, and those after the last.
+    between: int = 0
+    recovered: int = 0
+    first_bad: int = 0
+    streak_began: int = 0
+    last_bad: int = 0
+    last_good: int = 0
+
+
+@dataclass(frozen=True)
+class Events:
+    """What one log shows of one subject, either before or since a patch."""
+
+    signal: Signal
+    #: The service or ``container:NAME``; empty if it is unknown, and for a job of cron.
+    owner: str
+    #: The file; empty for the journal and syslog.
+    log: str
+    subject: str
+    counts: Counts
+    #: The last failure, masked.
+    quote: str = ""
+
+    @property
+    def key(self) -> tuple[str, str, str]:
+        """Return what identifies it from one reading to the next; a file loses its owner while that is down."""
+        return self.signal, self.log or self.owner, self.subject
+
+    def observations(self) -> list[Observation]:
+        """Return its runs of successes and failures in their order."""
+        counts = self.counts
+        seen = Observation(self.signal, self.subject, _ABILITIES[self.signal], owner=self.owner, quote=self.quote)
+        last_successes = counts.between if counts.streak else counts.recovered
+        runs = [
+            (True, counts.good - last_successes),
+            (False, counts.bad - counts.streak),
+            (True, last_successes),
+            (False, counts.streak),
+        ]
+        return [replace(seen, works=works, count=count) for works, count in runs if count > 0]

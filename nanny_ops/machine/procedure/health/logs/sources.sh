@@ -1,0 +1,139 @@
+# shellcheck shell=sh disable=SC2016,SC2046,SC2086,SC2154
+# Pass a bounded part of the journal, of log files and of Docker's logs to the awk programs of this folder, each of which
+# is in a variable of its name. A row that begins with a random mark says what follows; no log can forge one.
+export LC_ALL=C FOLLOWED="$5"
+oldest=$1 began=$2 since=$3 own=$4 old_sizes=$6 root=${NANNY_ROOT:-} now=$(date +%s) tab=$(printf '\t')
+read -r mark </proc/sys/kernel/random/uuid || exit
+# The entries of one call of journalctl, and the blocks of 4 KiB of all files.
+ENTRIES=1500 BLOCKS=500
+say() { printf '\n%s' "$mark"; printf '\t%s' "$@"; echo; }
+
+# Both print the newest entry first, with the unit as its fifth word.
+journal() { TZ=UTC timeout 15 journalctl -q -a -r "$@"; case $? in 0 | 141) ;; *) say unread failed journal ;; esac; }
+messages() { journal -o with-unit --no-hostname "$@"; }
+# The IDs are systemd's for: started, stopping, succeeded, a process has exited, failed.
+results() {
+    journal -o export --output-fields=UNIT,MESSAGE "$@" _PID=1 $(printf 'MESSAGE_ID=%s ' 39f53479d3a045ac8e11786248231fbf \
+        de5b426a63be47a7b6ac3eaac82e2f6f 7ad2d189f7e94e70a38c781354912448 98e322203f7a4ed290d09fe03c09fe15 d9b373ed55a64feb8242e02dbe79a49c) |
+        awk -v mark="$mark" '$1 == mark; sub(/^__REALTIME_TIMESTAMP=/, "") { time = substr($0, 1, 10) } sub(/^UNIT=/, "") { unit = $0 }
+            sub(/^MESSAGE=/, "") { text = $0 } !NF && unit != "" { print "@", time, "- -", unit ":", text; unit = "" }'
+}
+# One talkative service must not hide the others. If the limit is reached, they are read again without it.
+read_journal() { # messages or results, the field with the unit, from, until
+    matches='' talkative=-
+    for round in 1 2 3; do
+        more=$("$1" -n $ENTRIES --since "@$3" --until "@$4" $matches | awk -v most=$ENTRIES -v round=$round -v mark="$mark" '
+            BEGIN { out = "cat >&3" }
+            $1 == mark { print | out; next }
+            /^ / { if (length(text[n]) < 2000) text[n] = text[n] "\n" substr($0, 1, 500); next }
+            NF { text[++n] = substr($0, 1, 2000); sub(/(\[[0-9]+\])?:$/, "", $5); count[unit[n] = $5]++ }
+            END {
+                if (n >= most) for (name in count) if (count[name] >= most / 10 && round < 3) { print name; talkative[name] = again = 1 }
+                if (n >= most) for (name in count) if (!again || name in talkative) print mark "\tpartial\t" name | out
+                for (; n; n--) if (!again || unit[n] in talkative) print text[n] | out
+                close(out)
+            }')
+        [ -n "$more" ] || break
+        talkative=$(printf '%s\n' "$talkative" "$more")
+        matches=$(timeout 10 journalctl -q -F "$2" | grep -x '[A-Za-z0-9:_.@-]*[.]service' | grep -v '@[0-9]*-[0-9]' |
+            grep -v -x -F -e "$talkative" | sed "s/^/$2=/; 300q")
+        [ -n "$matches" ] || break
+    done 3>&1
+}
+system_log() {
+    if [ -d "$root/run/systemd/system" ]; then
+        for name in $(systemctl list-timers --all --full --no-legend | awk '{ print $NF }'); do say timer "$name"; done
+        say journal
+        if [ -n "$(timeout 10 journalctl -q -n 1)" ]; then
+            read_journal results UNIT "$oldest" "$began"
+            read_journal messages _SYSTEMD_UNIT "$oldest" "$began"
+            read_journal results UNIT "$since" $((now + 300))
+            read_journal messages _SYSTEMD_UNIT "$since" $((now + 300))
+            return
+        fi
+    else
+        say syslog - logread
+        timeout 5 logread | tail -n 5000 | grep -a '' && return
+    fi
+    [ -f "$root/var/log/syslog" ] || [ -f "$root/var/log/messages" ] || say unread missing ''
+}
+
+# Print "open container:NAME PATH"; only the default driver has a path. Asking a stopped engine would start it.
+ask_docker() { HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock timeout 5 docker "$@"; }
+containers() {
+    grep -qsx dockerd "$root/proc/$(cat "$root/var/run/docker.pid")/comm" || return 0
+    ids=$(ask_docker ps -q -n 40) || return
+    [ -z "$ids" ] || ask_docker container inspect -f 'open container:{{slice .Name 1}} {{.LogPath}}' $ids
+}
+# Print "open SERVICE PATH" for the logs that services write, wherever those are.
+open_logs() {
+    { echo "$processes"; timeout 10 ls -l "$root/proc/self/fd" $(echo "$processes" | sed -n "s|^\([0-9]*\) .*|$root/proc/\1/fd|p"); } | awk '
+        /^[0-9]+ / { service[$1] = $2 }
+        /\/fd:$/ { name = service[part[split($0, part, "/") - 1]] }
+        /^l.w/ && name != "" && name !~ /^(docker|containerd|lxc|pve-container|nanny-)/ {
+            is_output = / [12] -> /; sub(/^[^>]*> /, "")
+            if (/^\// && !/^\/(dev|proc)\/|\(deleted\)$|\.journal$/ && (is_output || /[._]log$|\/logs?\//) && !seen[$0]++ && ++n <= 100) print "open", name, $0
+        }'
+}
+list() { timeout 15 find "$@" -type f -size +0 -mmin "-$(((now - oldest) / 60))" -exec stat -c 'file %Y %s %n' {} +; }
+list_files() {
+    list "$root/var/log/" -maxdepth 3 ! -path '*/pve/tasks/*'
+    # Only the usual places of an application are searched, since its folder may hold millions of files.
+    set --
+    for folder in "$root"/opt/* "$root"/srv/* "$root"/var/www/* "$root"/var/lib/*; do
+        for place in "$folder"/*.log "$folder"/*.log.* "$folder"/data/*.log "$folder"/log "$folder"/logs "$folder"/data/log \
+            "$folder"/data/logs "$folder"/storage/logs "$folder"/var/log; do
+            [ ! -e "$place" ] || [ $# -ge 300 ] || set -- "$@" "$place"
+        done
+    done
+    printf '%s\n' "$open" | {
+        while read -r _ _ file; do [ -z "$file" ] || set -- "$@" "$file" "$file"[-.]*; done
+        [ $# = 0 ] || list "$@" -maxdepth 1
+    }
+}
+read_piece() { # file, first block, blocks
+    case $1 in
+        *.gz) unpack=gzip ;; *.xz) unpack=xz ;; *.bz2) unpack=bzip2 ;; *.zst) unpack=zstd ;;
+        *) dd if="$1" bs=4096 skip="$2" count="$3"; return ;;
+    esac
+    $unpack -dc <"$1" | head -c $(($3 * 4096)) | grep -a '' || [ "$(wc -c <"$1")" -le 64 ]
+}
+read_files() {
+    { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" "$old_sizes"; list_files | sort -k 2,2nr; } |
+        awk -v budget=$BLOCKS -v root="$root" "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
+        if [ "$form" = left ]; then say unread many ''; continue; fi
+        say "$form" "$owner" "$name" "$written" "$old"
+        [ "$is_partial" = 0 ] || case $owner in container:*) say partial "$owner" ;; *) say partial "$name" ;; esac
+        for piece in $pieces; do
+            say piece $((${piece%:*} * 4096))
+            read_piece "$file" "${piece%:*}" "${piece#*:}" || say unread failed "${file#"$root"}"
+        done
+    done
+}
+
+# Print "PID SERVICE"; without systemd, from the table of patch_scripts/init_scripts.sh.
+service_processes() {
+    if [ -d "$root/run/systemd/system" ]; then
+        grep -sH '' "$root"/proc/[0-9]*/cgroup | sed -n 's|.*/\([0-9]*\)/cgroup:.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|\1 \3|p'
+    else
+        script_services | sed -n 's/^process //p'
+    fi
+}
+all_logs() {
+    processes=$(service_processes | sort -n | awk '++count[$2] <= 4')
+    echo "$processes" | while read -r pid name; do say program "${name%%[@.]*}" "$name"; done
+    echo "$processes" | while read -r pid name; do read -r program <"$root/proc/$pid/comm" && say program "$program" "$name"; done
+    system_log
+    open=$(open_logs; containers) || say unread failed Docker
+    read_files
+    for name in $(printf '%s\n' "$open" | awk 'NF == 2 { print $2 }'); do
+        say file "$name" "$name"
+        say partial "$name"
+        ask_docker logs -t --tail 500 "${name#*:}" 2>&1 || say unread failed "$name"
+    done
+    say end
+}
+is_node=0
+[ ! -d "$root/etc/pve" ] || is_node=1
+all_logs | tr -d '\0' | awk -v mark="$mark" -v oldest="$oldest" -v began="$began" -v since="$since" -v own="$own" -v now="$now" \
+    -v zone="$(date +%z)" -v is_node=$is_node "$(printf '%s\n' "$vocabulary" "$stamps" "$entries" "$events" "$tallies")"

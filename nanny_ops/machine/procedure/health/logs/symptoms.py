@@ -1,0 +1,170 @@
+"""Say of each subject in the logs whether it fails since a patch, works, or has not been used."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Literal
+
+from nanny_ops.diagnosis import comparison
+from nanny_ops.machine.procedure.health.logs.counts import Counts, Events, Signal
+from nanny_ops.machine.procedure.health.logs.reading import Reading
+from nanny_ops.protocol.text.plural import counted
+
+#: ``unused`` neither begins nor ends a symptom: there are too few events to tell.
+State = Literal["fails", "works", "unused"]
+#: Seconds after which a crash or an error line has ended, since no success can show that. They span two daily checks.
+QUIET = 48 * 3600
+#: Successes in a row that end failures which had come between successes.
+LONG_RECOVERY = 15
+#: Failing requests, and kinds of error lines, that are told of one service.
+MAX_OF_SERVICE = 3
+#: Seconds between a failure and an error line that may explain it.
+NEARBY = 120
+_PATH = re.compile(r"(?<![\w/])/(?:usr|opt|lib|bin|sbin|etc|srv|root|home|var/www)/[\w.+/-]*\w")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Symptom:
+    """The state of one subject; ability, subject and owner identify it."""
+
+    ability: Literal["job", "process", "request", "error_line"]
+    subject: str
+    owner: str
+    state: State
+    #: The time from which on it fails.
+    since: int
+    #: One sentence each for the time since and before the patch.
+    text: str
+    before_text: str
+    quote: str
+    #: The files that its error lines or its command name.
+    paths: tuple[str, ...]
+    counts_before: Counts
+    counts_since: Counts
+    #: Whether a proxy only says that the server behind it is away, which the admin may have stopped.
+    is_relayed: bool = False
+
+    @property
+    def is_weak(self) -> bool:
+        """Return whether it is too little for a mail."""
+        return self.ability == "error_line"
+
+
+def symptoms(reading: Reading, stored_before: Iterable[Events] = ()) -> list[Symptom]:
+    """Return the state of each subject that has events since the patch, the failing ones first.
+
+    ``stored_before`` is from an earlier reading, since logs are rotated and a journal may not outlast a reboot.
+    """
+    by_size = sorted([*stored_before, *reading.before], key=lambda one: one.counts.good + one.counts.bad)
+    history = {one.key: one.counts for one in by_size}
+    new_errors = [one for one in reading.since if one.signal == "error_line" and one.key not in history]
+    judged = [(one, _state(history.get(one.key, Counts()), one, reading)) for one in reading.since]
+    judged.sort(key=lambda pair: (pair[1] != "fails", _is_broad(pair[0]), -pair[0].counts.bad))
+    found: dict[tuple[str, str, str], Symptom] = {}
+    told = Counter[tuple[str, str]]()
+    for events, state in judged:
+        symptom = _symptom(history.get(events.key, Counts()), events, state, new_errors)
+        if state == "fails" and symptom.ability in ("request", "error_line"):
+            service = symptom.ability, events.owner or events.log
+            told[service] += 1
+            if told[service] > (1 if _is_broad(events) else MAX_OF_SERVICE):
+                symptom = replace(symptom, state="unused")
+        found.setdefault((symptom.ability, symptom.subject, symptom.owner), symptom)
+    return list(found.values())
+
+
+def _is_broad(events: Events) -> bool:
+    """Return whether a subject may only repeat the failures of a more exact one."""
+    return events.signal == "work" or events.subject.endswith("/...")
+
+
+def _state(before: Counts, events: Events, reading: Reading) -> State:
+    counts = events.counts
+    if _has_ended(events, reading.time):
+        return "works"
+    if _is_doubtful(events, reading):
+        return "unused"
+    if events.signal == "request":
+        # Refusals between successes are those of single clients, such as one with an old password.
+        events = replace(events, counts=replace(counts, bad=max(counts.streak, counts.certain)))
+    habits = comparison.usual(replace(events, counts=before).observations())
+    losses = comparison.compare(habits, events.observations())
+    return "fails" if any(not loss.has_ended for loss in losses) else "unused"
+
+
+def _has_ended(events: Events, time: int) -> bool:
+    counts = events.counts
+    if events.signal in ("process", "error_line"):
+        return time - counts.last_bad > QUIET
+    if events.signal == "request" and counts.between:
+        return counts.recovered >= min(LONG_RECOVERY, 1 + 2 * counts.between)
+    return not counts.streak
+
+
+def _is_doubtful(events: Events, reading: Reading) -> bool:
+    """Return whether failures have a likelier cause than the patch, whatever the days before show."""
+    counts = events.counts
+    if events.signal == "request":
+        return counts.good > 0 and events.quote.endswith((" 404", " 410"))  # the page was deleted later
+    if counts.bad == 1 and not counts.certain:  # one kill, or one run of cron with output
+        return True
+    if events.signal in ("process", "error_line") and (sample := reading.sampled.get(events.log or events.owner)):
+        # At its present rate, the lines that were read of the days before must have had it three times.
+        lines_before, lines_since = sample
+        return counts.bad * lines_before < 3 * lines_since
+    return False
+
+
+def _symptom(before: Counts, events: Events, state: State, new_errors: Sequence[Events]) -> Symptom:
+    counts = events.counts
+    lines = _explanations(events, new_errors) if state == "fails" else []
+    # A status or an exit code says less than the program's own words.
+    is_bare = events.signal == "job" or "/" in events.subject or "process exited" in events.quote
+    text, before_text = _sentences(before, events)
+    return Symptom(
+        ability="request" if events.signal == "work" else events.signal,
+        subject=events.subject,
+        owner=events.owner,
+        state=state,
+        since=counts.streak_began if 2 * counts.streak > counts.bad else counts.first_bad,
+        text=text,
+        before_text=before_text,
+        quote=lines[0] if lines and is_bare else events.quote,
+        paths=tuple(dict.fromkeys(_PATH.findall(" ".join([events.subject, events.quote, *lines]))))[:10],
+        counts_before=before,
+        counts_since=counts,
+        is_relayed=events.signal == "request" and events.quote.endswith((" 502", " 503", " 504")),
+    )
+
+
+def _explanations(events: Events, new_errors: Sequence[Events]) -> list[str]:
+    """Return the new error lines of the same service around its last failure, the likeliest first."""
+    if not events.owner:
+        return []
+    counts = events.counts
+    own = [one for one in new_errors if one.owner == events.owner and one.quote]
+    near = [one for one in own if one.counts.first_bad - NEARBY <= counts.last_bad <= one.counts.last_bad + NEARBY]
+    near.sort(key=lambda one: (-min(one.counts.bad, counts.bad), -len(one.quote)))
+    return [one.quote for one in near]
+
+
+def _sentences(before: Counts, events: Events) -> tuple[str, str]:
+    counts, subject = events.counts, events.subject
+    service = events.owner or f"the program behind {events.log}"
+    times, share = counted(counts.bad, "time"), f"{counts.bad} of {counts.good + counts.bad}"
+    status = f", last with status {events.quote[-3:]}" if "/" in subject else ""
+    job = f"The job {subject}"
+    if subject.startswith("cron:"):
+        job = f"The cron job{subject.removeprefix('cron:')}"
+    failed = "has failed" if counts.certain else "has printed output, as a failing job does,"
+    texts: dict[Signal, str] = {
+        "job": f"{job} {failed} in {counts.bad} of {counted(counts.good + counts.bad, 'run')}.",
+        "process": f"A process of {service} has crashed {times}.",
+        "request": f"{share} {'requests ' if status else ''}{subject} at {service} have failed{status}.",
+        "work": f'The log of {service} has {counted(counts.bad, "new error")} in place of "{subject}".',
+        "error_line": f"The log of {service} has a new kind of error, {times}.",
+    }
+    if events.signal in ("process", "error_line"):
+        return texts[events.signal], f"Before the patch, its logs had {before.bad or 'none'}."
+    return texts[events.signal], f"Before the patch, {before.good} of {before.good + before.bad} had succeeded."
