@@ -30,6 +30,7 @@ from nanny_ops.control.orders.store.breaker_store import open_count
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
 from nanny_ops.control.patching import announcement, prune, scheduled_scan
+from nanny_ops.control.patching.observation import checks, news
 from nanny_ops.control.rollouts import approval, removal_window
 from nanny_ops.control.schedules import tick as schedule_tick
 from nanny_ops.control.settings import Settings
@@ -94,10 +95,12 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _refresh_calendars,
         _investigate_scheduled,
         _announce_fixes,
+        _announce_regressions,
         _send_cve_reports,
     ):
         job = _guarded(partial(tick, ticker))
         scheduler.add_job(job, Every(FLEET_INTERVAL), next_run_time=first)
+    scheduler.add_job(_guarded(partial(_check_regressions, ticker)), Every(checks.INTERVAL))
     scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), Every(node_watch.INTERVAL))
     scheduler.add_job(_guarded(partial(_call_heartbeats, ticker)), Every(heartbeat.TICK))
     watch = FleetWatch(ticker.database, ticker.settings, ticker.clock)
@@ -190,6 +193,17 @@ async def _watch_nodes(ticker: Ticker) -> None:
 async def _announce_fixes(ticker: Ticker) -> None:
     for team_id in await ticker.database.read(lambda tx: announcement.find_due(tx, ticker.clock())):
         await ticker.database.write(partial(announcement.announce, team_id=team_id, now=ticker.clock()))
+
+
+async def _announce_regressions(ticker: Ticker) -> None:
+    for team_id in await ticker.database.read(lambda tx: news.find_due(tx, ticker.clock())):
+        await ticker.database.write(partial(news.announce, team_id=team_id, now=ticker.clock()))
+
+
+async def _check_regressions(ticker: Ticker) -> None:
+    find_due = partial(checks.find_due, now=ticker.clock(), is_scheduled=bool(ticker.settings.survey_hours))
+    for due in await ticker.database.read(find_due):
+        await ticker.database.write_background(partial(checks.place, due=due, now=ticker.clock()))
 
 
 async def _send_cve_reports(ticker: Ticker) -> None:

@@ -11,13 +11,14 @@ from nanny_ops.protocol.verdict import NAMED, Breakage
 
 #: ``works``: no patch has left it broken, whether it runs or not. ``needs_repair``: it has lost a function.
 #: ``given_up``: it works, but schedules leave it out, since each patch was rolled back. ``unknown``: no check has shown
-#: how a patch has left it.
-ConditionState = Literal["works", "needs_repair", "given_up", "unknown"]
+#: how a patch has left it. ``regressed``: its patch had passed, and a later check has found that something fails.
+ConditionState = Literal["works", "needs_repair", "given_up", "unknown", "regressed"]
 WORDS: dict[ConditionState, str] = {
     "works": "works",
     "needs_repair": "needs repair",
     "given_up": "given up",
     "unknown": "health unknown",
+    "regressed": "has a regression",
 }
 
 
@@ -38,6 +39,11 @@ class Condition:
     def may_be_broken(self) -> bool:
         """Return whether only a check, or an admin who accepts the loss, can end this condition."""
         return self.state in {"needs_repair", "unknown"}
+
+    @property
+    def has_fault(self) -> bool:
+        """Return whether something fails on it, or may; an admin can accept that."""
+        return self.may_be_broken or self.state == "regressed"
 
     @property
     def words(self) -> str:

@@ -236,6 +236,8 @@ class PlannedTarget:
     is_cause_held: bool = False
     #: Whether an earlier patch has left it in need of repair.
     needs_repair: bool = False
+    #: Whether a regression check has found that something fails since an earlier patch; it is patched all the same.
+    has_regression: bool = False
     #: Whether it is left out for its ``doubt``, unless that has ended by its turn.
     is_left_out: bool = False
     #: What its last check has warned of in its updates, such as the new major version of a runtime.

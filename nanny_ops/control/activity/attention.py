@@ -102,6 +102,7 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
         ("reboots", _reboots(fleet, looked_after)),
         ("state", _unknown_states(fleet, guests)),
         ("updates", _unknown_updates(looked_after, unchecked_hosts)),
+        ("patches", _unread(fleet)),
         ("cves", _unknown_cves(fleet.cves)),
     ]
     items = [replace(item, topic=item.topic or topic) for topic, group in groups for item in group]
@@ -220,6 +221,13 @@ def _with_end(entry: Entry) -> str:
     if entry.upkeep.kept_by != "admin" or exclusion is None or exclusion.has_tag or not exclusion.expires_at:
         return entry.guest.name
     return f"{entry.guest.name} until {exclusion.expires_at[:10]}"
+
+
+def _unread(fleet: Overview) -> Iterator[Item]:
+    if fleet.unread:
+        name, why = next(iter(fleet.unread.items()))
+        title = f"The last regression check was incomplete on {first_of([*map(short, fleet.unread)], FIRST_FEW)}"
+        yield Item("unknown", GUESTS, title, f"{short(name)}: {short(why, 300)}")
 
 
 def _unknown_cves(cves: CveAttention) -> Iterator[Item]:

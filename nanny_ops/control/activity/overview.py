@@ -28,6 +28,7 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
+from nanny_ops.control.patching.failure import story
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
@@ -92,6 +93,8 @@ class Overview:
     unpatched: set[str]
     #: The ids of the machines that a schedule is to give their security updates within a week.
     due_soon: set[str]
+    #: By the name of a machine, what its last regression check could not read.
+    unread: dict[str, str]
 
     @property
     def broken(self) -> list[State]:
@@ -145,6 +148,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         held=held.find(tx, history.machines, holds, by_id, unpatched),
         halts=halts,
         unpatched=unpatched,
+        unread=story.unread(tx, person.teams),
         due_soon=set() if is_halted else _due_soon(tx, schedules, history, now) - unpatched,
     )
 

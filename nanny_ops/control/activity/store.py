@@ -14,7 +14,7 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import total_of
 from nanny_ops.control.guests.store import guest_orders
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.control.patching.prune import PUT_OFF
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
@@ -47,6 +47,7 @@ class Filter:
     def where(self) -> ColumnElement[bool]:
         """Return the condition."""
         found = operations.c.team_id.in_(self.teams) & operations.c.kind.in_(self.kinds)
+        found &= operations.c.created_by != UNLISTED
         if self.state:
             found &= operations.c.status.in_(STATUSES[self.state])
         if self.target:

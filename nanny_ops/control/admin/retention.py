@@ -64,9 +64,9 @@ def delete_operations(tx: Tx, outputs: Outputs, settings: Settings, now: datetim
 
     The audit log keeps who ordered what, and the outcome.
     """
-    if not settings.operation_retention_days:
-        return 0
-    found = retention_store.old(tx, now - timedelta(days=settings.operation_retention_days), now, BATCH_SIZE)
+    found = retention_store.old_unlisted(tx, now - timedelta(days=1), BATCH_SIZE)
+    if settings.operation_retention_days and not found:
+        found = retention_store.old(tx, now - timedelta(days=settings.operation_retention_days), now, BATCH_SIZE)
     for operation_id in found:
         outputs.forget(operation_id)
     retention_store.drop(tx, found)

@@ -26,7 +26,6 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching.scheduled_scan import SCAN_AUTHOR
 from nanny_ops.control.rollouts import approval
 from nanny_ops.errors import Conflict, Forbidden, NotFound, ValidationFailed
 from nanny_ops.protocol import team as wire
@@ -221,7 +220,7 @@ def _joined(tx: Tx, agent: Agent, team_id: str, now: datetime) -> str | None:
 def _cancel_scans(tx: Tx, agent_ids: list[str], now: datetime) -> None:
     """Cancel scheduled dry runs that have not started. Raises Conflict if another order is open."""
     found = [order for agent_id in agent_ids for order in order_store.open_of(tx, agent_id)]
-    own = [order for order in found if order.created_by == SCAN_AUTHOR and order.status != Status.RUNNING]
+    own = [order for order in found if order.created_by in lifecycle.QUIET and order.status != Status.RUNNING]
     if left := Counter(order.kind for order in found if order not in own):
         listed = ", ".join(f"{kind} {number}" for kind, number in sorted(left.items()))
         raise Conflict(f"Orders of these agents have not ended ({listed}); cancel them or wait.", open=dict(left))

@@ -43,6 +43,7 @@ KINDS: dict[str, str] = {
     "storage.relieved": "a storage that was full is below 85 %",
     "security.waiting": "checks have found new security fixes; their numbers, packages and targets",
     "updates.undone": "an admin has rolled back what a patch had installed; the versions, and whether they are held",
+    "regression.found": "something fails after a patch that had passed; count, names, likely packages, and the story",
     "restart.needed": "a host or guest needs a restart after an update; reason, and the order that reported it",
     "restart.settled": "a host or guest does not need a restart any more",
     "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",

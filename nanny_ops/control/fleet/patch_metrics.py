@@ -12,7 +12,7 @@ HELP = {
     "nanny_security_updates_pending": "Known security updates among them, also held ones; absent if it is unknown.",
     "nanny_image_updates_pending": "Container images of a guest that are known to have an update.",
     "nanny_image_updates_unknown": "Container images of a guest of which that is unknown, or was not checked.",
-    "nanny_condition": "How patches have left a host or guest: works, needs_repair, given_up or unknown.",
+    "nanny_condition": "How patches have left a host or guest: works, needs_repair, regressed, given_up or unknown.",
 }
 
 

@@ -80,7 +80,7 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         if today.story and today.condition.needs_attention and (machine := history.machines.by_id.get(key)):
             found[key] = _of_story(machine, today, today.story, found.get(key))
     excluded = left_alone.excluded(tx, person.teams, now)
-    return {key: state for key, state in found.items() if state.needs_repair or key not in excluded}
+    return {key: state for key, state in found.items() if state.condition.has_fault or key not in excluded}
 
 
 def _is_settled(tx: Tx, told: Told) -> bool:
@@ -149,7 +149,9 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     state = State(
         machine=machine,
         tone="bad",
-        title=f"{machine.name} needs repair" if own.state == "needs_repair" else f"{machine.name}: {own.words}",
+        title=f"{machine.name} {own.words}"
+        if own.state in {"needs_repair", "regressed"}
+        else f"{machine.name}: {own.words}",
         lines=[wording.line(line, wording.LONG_LINE) for line in told.facts()],
         advice=told.next_step,
         path=machine.path,
@@ -161,4 +163,8 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
         return state
     if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
         return replace(last, tone="bad", title=state.title, causes=state.causes, condition=own)
+    if own.state == "regressed" and last.tone == "bad":  # the failure of a later patch is another matter
+        state = replace(
+            state, lines=[*state.lines, f"Also {last.title}.", *last.lines], causes=state.causes | last.causes
+        )
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)

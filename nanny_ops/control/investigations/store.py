@@ -8,7 +8,7 @@ from sqlalchemy import ColumnElement, delete, func, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import order_events
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.protocol.operation import GOOD, Outcome, Status
 
 #: Types of order events that followers of an order are not sent.
@@ -47,7 +47,7 @@ def setbacks_since(tx: Tx, since: datetime, like: StoredOrder | None = None) -> 
     They are of all teams, or have the team and the target of the order that they are ``like``.
     """
     chosen = operations.c.finished_at >= since
-    failed = operations.c.outcome.not_in(GOOD)
+    failed = operations.c.outcome.not_in(GOOD) & (operations.c.created_by != UNLISTED)
     if like is not None:  # a patch that has succeeded may have lost a service, which only its verdict says
         chosen &= (operations.c.team_id == like.team_id) & (operations.c.target == like.target)
         failed |= operations.c.verdict["level"].as_string() == "degraded"

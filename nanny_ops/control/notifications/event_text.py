@@ -5,6 +5,8 @@ from dataclasses import replace
 from datetime import tzinfo
 from typing import Any, NamedTuple
 
+import msgspec
+
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import OWN_PROBLEM
 from nanny_ops.control.guests import notice
@@ -17,6 +19,7 @@ from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, held_versions, patch_story
+from nanny_ops.control.patching.observation import news
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -183,6 +186,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
         return _own_problems(detail)
     if kind == "updates.undone":
         return _undone(record)
+    if kind == news.KIND:
+        return _regression(record, zone)
     if detail.get("by_hand"):
         return _by_hand(tx, record, zone)
     if kind == notice.KIND:
@@ -346,6 +351,20 @@ def _undone(record: Record) -> Text:
     is_guest = record["object"].startswith(("lxc/", "qemu/"))
     lines.append(held_versions.how_to_release(versions, "--guest" if is_guest else "--host", guest or name))
     return Text(f"{name}: {updates} held back after your rollback", lines, "/console/holds")
+
+
+def _regression(record: Record, zone: tzinfo | None) -> Text:
+    detail = msgspec.convert(record["detail"], news.Detail)
+    first, *others = detail.names
+    lines = detail.story.lines()
+    title = f"{first} has a regression"
+    if others:
+        title = f"{first} and {counted(detail.count - 1, 'other')} have a regression"
+        lines[0] = f"{first}: {lines[0]}"
+        lines.append(f"Also affected: {with_rest(others, detail.count - 1)}. 'nanny-ops guest show' has each story.")
+    if detail.packages:
+        title += f", likely from {join_names([package.partition(' ')[0] for package in detail.packages])}"
+    return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record), len(lines))
 
 
 def _exposed(detail: Mapping[str, Any]) -> Text:

@@ -31,7 +31,7 @@ RECOVERIES = {
     "maintenance.halted": "maintenance.resumed",
 }
 #: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
-FAILURES = ("failed", ".missed", ".blocked", "patch.waiting")
+FAILURES = ("failed", ".missed", ".blocked", "patch.waiting", "regression.found")
 WARNINGS = (
     ".overrun",
     ".approval_requested",

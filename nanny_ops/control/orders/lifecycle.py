@@ -18,7 +18,7 @@ from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders import breaker, parent
 from nanny_ops.control.orders.order_kind import Verb, channel_of, find, record_of
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, Forbidden, NotFound
 from nanny_ops.protocol.agents.realtime import Action
@@ -29,8 +29,8 @@ from nanny_ops.protocol.text.clock import stamp_optional
 log = structlog.get_logger()
 #: Maximum orders expired per sweep; bounds the writer's time.
 SWEEP = 200
-#: Owner of scheduled checks: a thousand a day, shown as pending updates and not as events.
-QUIET = frozenset({"survey"})
+#: Owners of scheduled checks: a thousand a day, shown as pending updates and not as events.
+QUIET = frozenset({"survey", UNLISTED})
 
 
 def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> StoredOrder:
@@ -60,7 +60,8 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
     announce(tx, moved, "update", now)
     if to in ENDED:
         log_audit(tx, moved, "end", now)
-        breaker.record_result(tx, moved, now)
+        if order.created_by != UNLISTED:  # it must not pause the patches of its node
+            breaker.record_result(tx, moved, now)
         emit_end(tx, moved, now, is_recovered=known_end is not None)
         parent.wake_parent(tx, moved, now)
         find(order.kind).on_end(tx, moved, now)
@@ -85,6 +86,8 @@ def requeue(tx: Tx, order: StoredOrder) -> StoredOrder:
 
 def log_audit(tx: Tx, order: StoredOrder, verb: Verb, now: datetime) -> None:
     """Write an entry about an order to the audit log."""
+    if order.created_by == UNLISTED:
+        return
     action, detail = find(order.kind).to_audit(order, verb)
     audit.note(tx, action, order.id, now, order.team_id, **detail)
 
@@ -178,7 +181,8 @@ def owned(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
 def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:
     """Write an order's end to the log and the counters: once, after the commit that ended it."""
     outcome = order.outcome or "none"
-    counts.operations.labels(order.kind, outcome).inc()
+    if order.created_by != UNLISTED:
+        counts.operations.labels(order.kind, outcome).inc()
     if order.verdict and order.spec.mode == "apply":
         counts.verdicts.labels(order.verdict["level"]).inc()
     began = order.started_at or order.created_at

@@ -26,7 +26,7 @@ from nanny_ops.control.orders import leases, order_service, relocation
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Verb, waiting_for
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import (
     backup_storage,
@@ -49,6 +49,8 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import left_broken, next_steps, withholding
+from nanny_ops.control.patching.observation import period as observation_period
+from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import batch_store, hold_store, patch_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
@@ -123,12 +125,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         _refuse_held([*request.only, *request.include_held], held)
         script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
-        if request.mode == "dry-run":
-            is_unread = bool(target.vmid) and CLIENT_CHECK in agent.features and not links.are_known(tx, key)
-            tries = scheduled_scan.tries_health_check(tx, person, key)
-            spec = replace(spec, tries_health_check=tries, reads_connections=is_unread)
-        spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
-        spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
+        spec = _with_checks(tx, spec, person, agent, key, now)
+        if not spec.is_only_regression_check:
+            spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
+            spec = updater.with_plan(tx, spec, agent, key, target.vmid, now)
         if not isinstance(request, patch_upgrade.UpgradePatch):  # the next release has versions of its own
             spec = withholding.apply(tx, agent.team_id, key, spec, now)
             withholding.refuse_named(request, spec)
@@ -277,6 +277,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         # The last inventory may show the lock under which the guest was cloned, and the next try would wait for it.
         if order.vmid and order.started_at and (rolled_back or spec.start_stopped or spec.clone_only):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
+        if spec.regression_check is not None and order.result is None:
+            observation_progress.after_failed_check(tx, order)
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Add the level of its verdict, and mark a patch that ran without its protection or has lost a service."""
@@ -417,6 +419,21 @@ def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:
         cves=request.cves,
         **{name: getattr(request, name) for name in OPTIONS},
     )
+
+
+def _with_checks(
+    tx: Tx, spec: PatchSpec, person: Person, agent: Agent, place: tuple[str, str], now: datetime
+) -> PatchSpec:
+    """Return a spec with what a dry run reads beside the pending updates."""
+    if spec.mode != "dry-run":
+        return spec
+    check = observation_period.check_for(tx, agent, place, now)
+    if check is not None and person.id == UNLISTED:
+        return replace(spec, regression_check=replace(check, alone=True))
+    is_guest = not target_key.parse(place[1]).is_host
+    is_unread = is_guest and CLIENT_CHECK in agent.features and not links.are_known(tx, place)
+    tries = scheduled_scan.tries_health_check(tx, person, place)
+    return replace(spec, tries_health_check=tries, reads_connections=is_unread, regression_check=check)
 
 
 def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tuple[str, str]) -> PatchSpec:

@@ -29,6 +29,7 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history, undone_patch
+from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
@@ -196,6 +197,7 @@ def ingest(
     changes, found = _rated(tx, order, changes, found)
     # The packages of a release that the guest did not get or keep are no updates of its present one.
     is_void = patch_upgrade.is_upgrade(order) and outcome is not Outcome.OK
+    is_void |= order.request_as(PatchSpec).is_only_regression_check
     found = found if is_void else offered.remember(tx, order, changes, found, now)
     reason = f"{reason} {offered.describe_limit(order, found)}".strip()
     body = None if found is None else _clean_report(found, order)
@@ -226,6 +228,9 @@ def _remember(
     """Store what a result says about its target; ``changes`` is None if it has no list of packages."""
     if ended.guest_id is not None:  # a late result: the disk that it describes no longer has this VMID
         return
+    if ended.request_as(PatchSpec).is_only_regression_check:  # no script has looked for updates
+        observation_progress.after_result(tx, ended, report, now)
+        return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
     snapshot_update.remember(tx, ended, metadata.report, now)
@@ -235,6 +240,7 @@ def _remember(
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
     undone_patch.after_result(tx, ended, now)
+    observation_progress.after_result(tx, ended, report, now)
 
 
 def _left_open(tx: Tx, order: StoredOrder) -> str:

@@ -103,6 +103,11 @@ class PatchSpec(PatchOptions):
     guilty: list[tuple[str, str]] = field(default_factory=list)
 
     @property
+    def is_only_regression_check(self) -> bool:
+        """Return whether it runs no script."""
+        return self.regression_check is not None and self.regression_check.alone
+
+    @property
     def excluded(self) -> list[str]:
         """Return the packages that it excludes: those that a user named, then those that are held."""
         held = dict.fromkeys(hold.name for hold in (*self.holds, *self.held_back))

@@ -6,10 +6,12 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.guests import naming
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.reports import results
 from nanny_ops.control.reports.subject import Subject
@@ -75,7 +77,7 @@ class HeldItems:
     #: The packages that each target leaves after its own failures, and the targets that need repair.
     own: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     damaged: set[tuple[str, str]] = field(default_factory=set)
-    #: The losses of earlier runs that no rollback has mended, and that still last.
+    #: The losses of earlier runs that no rollback has mended, and that still last; and open regressions.
     losses: dict[tuple[str, str], ReportItem] = field(default_factory=dict)
 
     def beyond(self, key: tuple[str, str], told: set[str]) -> ReportItem | None:
@@ -122,30 +124,43 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
         today = stories.get(target.place, story.SOUND)
-        if request.by_hand and not (today.condition.may_be_broken or own.undone):
+        if request.by_hand and not (today.condition.has_fault or own.undone):
             continue  # its own line names what it has left
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
         packages = [*packages, *_held_releases(tx, target, own)]
         held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
+        held |= _left_once(tx, suspects, target)
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
         named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or naming.of_host(target.name)
-        for item in _of_target(target, named, own, today.story, of_own, is_left_out=request.continues):
-            found.of_targets[key] = item
+        items = _of_target(target, named, own, today.story, of_own, is_left_out=request.continues)
+        found.of_targets.update((key, item) for item in items)
         if condition.needs_repair_check(own):
             found.damaged.add(key)
         elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
             found.damaged.add(key)
             found.losses[key] = _of_story(target.name, today.condition.words, today.story)
+        elif today.story and today.condition.state == "regressed":
+            found.losses[key] = replace(
+                _of_story(target.name, today.condition.words, today.story), tone="warn", headlines=1
+            )
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
             spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
     found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
     return found
+
+
+def _left_once(tx: Tx, suspects: Suspects, target: Target) -> set[Version]:
+    """Return the security fixes that a target has left in this run only, so that they are not held any more."""
+    delayed = suspects.of(target.place).delayed
+    patch = order_store.find(tx, target.orders.patch) if delayed else None
+    names = {hold.name for hold in patch.request_as(PatchSpec).held_back} if patch else set()
+    return {version for version in suspects.held_once if version[0] in names.intersection(delayed)}
 
 
 def _of_story(name: str, status: str, told: Story) -> ReportItem:

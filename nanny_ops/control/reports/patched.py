@@ -12,7 +12,7 @@ from nanny_ops.protocol.text.plural import counted, first_of
 HEADING = "Patched"
 CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
 #: Facts of a patch that went as planned; the brief form counts protection and checks, and omits the others.
-_ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "rechecked", "restarted"})
+_ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "observed", "rechecked", "restarted"})
 
 
 def section(targets: Sequence[ReportTarget]) -> ReportSection:
@@ -24,7 +24,7 @@ def section(targets: Sequence[ReportTarget]) -> ReportSection:
 
 def totals(targets: Sequence[ReportTarget]) -> ReportItem:
     """Return what was installed on some targets, and how they were protected and checked."""
-    lines = [" ".join(filter(None, [_protection(targets), _checks(targets)]))]
+    lines = [" ".join(filter(None, [_protection(targets), _checks(targets), _observation(targets)]))]
     return ReportItem(name=packages(targets) or "No package was changed", lines=lines)
 
 
@@ -85,10 +85,17 @@ def _protection(targets: Sequence[ReportTarget]) -> str:
 def _checks(targets: Sequence[ReportTarget]) -> str:
     healthy = sum("checked" in item.facts and verdict_of(item).tone != "bad" for item in targets)
     if healthy == len(targets):
-        return "The services are as healthy as before."
+        return "The services have started and answer."
     if healthy:
-        return f"The services are known to be as healthy as before on {healthy:,} of {len(targets):,}."
+        return f"The services are known to run and answer on {healthy:,} of {len(targets):,}."
     return "No check has shown the services to be healthy."
+
+
+def _observation(targets: Sequence[ReportTarget]) -> str:
+    observed = sum("observed" in item.facts for item in targets)
+    if observed == len(targets):
+        return "They are watched for a week."
+    return f"They are watched for a week on {observed:,} of {len(targets):,}." if observed else ""
 
 
 def _by_count(lists: Iterable[Sequence[str]]) -> list[str]:

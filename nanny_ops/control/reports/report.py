@@ -19,6 +19,7 @@ from nanny_ops.control.reports import (
     gains,
     held_back,
     images,
+    observed,
     patched,
     release_upgrades,
     results,
@@ -119,6 +120,8 @@ def build(
     if children is None:
         children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
     targets = sorted(results.of_subject(tx, subject, children), key=lambda item: (-len(item.security), item.name))
+    if settings.survey_hours:
+        targets = observed.marked(tx, subject.team_id, targets)
     zone = _zone(tx, subject)
     parts = _gather(tx, subject, targets, children, settings, now)
     summary = _summary(parts)
@@ -181,6 +184,7 @@ def _gather(
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
+            *observed.unread(tx, subject.team_id),
             *images.unchecked(status.get((item.target, item.name)) for item in targets),
             *applications.left(status.get((item.target, item.name)) for item in without_updaters),
         ],

@@ -55,6 +55,7 @@ def draft(
     if step == "probe":
         spec |= {"mode": "dry-run", "protect": "none", "dry_run_probes": True}
         draft.request.pop("held_back", None)
+        draft.request.pop("regression_check", None)
     draft.request.update(spec)  # a copy of the order for each target slows a large plan
     return draft
 

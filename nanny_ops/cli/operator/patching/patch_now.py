@@ -322,6 +322,8 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
     if not as_json:
         for one, order in results:
             patch_result.show_ending(_ending(_label(targets, one), one, order))
+            if one.condition and one.condition.state == "regressed":
+                warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
     elif len(targets) == 1:
         show_one(rows[0], as_json=True)
     else:
@@ -332,10 +334,13 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
 def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: bool) -> list[str]:
     """Return what has become of each target that needed repair before this patch."""
     damaged = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.needs_repair}
+    regressed = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.has_regression}
     lines = []
     for target in ended:
         if (target.target, target.name) not in damaged:
-            if accepts_loss:
+            if accepts_loss and (target.target, target.name) in regressed:
+                lines.append(f"The regression of {target.name} is accepted.")
+            elif accepts_loss:
                 lines.append(f"{target.name} had no loss to accept.")
         elif accepts_loss:
             lines.append(f"The earlier loss of {target.name} is accepted, and needs no repair.")

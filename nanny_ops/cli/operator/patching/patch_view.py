@@ -84,7 +84,7 @@ def follow(client: Client, operation: PatchOperation, *, as_json: bool) -> None:
 
 def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> None:
     """Print an order with its changed and skipped packages; ``where`` is its target's display name."""
-    if operation.outcome in GOOD and operation.condition and operation.condition.may_be_broken:
+    if operation.outcome in GOOD and operation.condition and operation.condition.has_fault:
         warn(f"The target's condition is now: {operation.condition.words}. 'nanny-ops status' says what to do.")
     if as_json:
         show_one(asdict(operation), as_json=True)

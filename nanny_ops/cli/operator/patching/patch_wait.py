@@ -88,7 +88,7 @@ class Waiter:
 
     def _report(self, code: int, line: str, result: PatchOperation | BatchTarget | None = None) -> int:
         marks = result.verdict.marks() if result and result.verdict else []
-        if result and result.condition and result.condition.may_be_broken:
+        if result and result.condition and result.condition.has_fault:
             marks.append(result.condition.words)
         if (code or marks) and self.quiet:
             line += "".join(f"; {mark}" for mark in marks)

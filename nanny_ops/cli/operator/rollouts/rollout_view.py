@@ -211,7 +211,7 @@ def show_targets(rollout: Rollout, targets: Sequence[RolloutTarget]) -> None:
 def _state(target: RolloutTarget) -> str:
     """Return the state with the marks of the verdict; a pipe gets only the states that the API has."""
     state: str = "left broken" if target.is_left_broken and is_window() else target.state
-    if state == "succeeded" and target.condition and target.condition.may_be_broken and is_window():
+    if state == "succeeded" and target.condition and target.condition.has_fault and is_window():
         state += f", now {target.condition.words}"
     return ", ".join([state, *(target.verdict.marks() if target.verdict else ())])
 

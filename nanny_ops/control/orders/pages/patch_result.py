@@ -19,7 +19,7 @@ from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.verdict import TargetVerdict
 
 INSTALLED = "The updates are installed."
-HEALTHY = "Its services were checked after the patch, and are as healthy as before."
+HEALTHY = "Its services ran and answered after the patch."
 UNCHECKED = "No health check has compared its services."
 _DOING = {"reboot": "The updates are installed, and a reboot follows.", "probe": "Its services are being checked."}
 

@@ -7,7 +7,7 @@ from functools import cache
 from typing import Any, TypeVar, get_args
 
 import msgspec
-from sqlalchemy import ColumnElement, Executable, Row, bindparam, func, insert, or_, select, update
+from sqlalchemy import ColumnElement, Executable, Row, bindparam, case, func, insert, or_, select, update
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import operations
@@ -17,6 +17,9 @@ from nanny_ops.protocol.operation import MOVES, OPEN, AnyKind, Status
 T = TypeVar("T")
 #: The expiry of orders that do not expire: the year 9999.
 NEVER = datetime(9999, 1, 1, tzinfo=UTC)
+#: The author of the orders that are only a regression check. No list, event or audit entry has them. It is also their
+#: request key, by whose index they are found; retention deletes them after a day.
+UNLISTED = "regression-check"
 #: Prefixes of ids, for kinds where that is not their name.
 ID_PREFIXES = {"generation": "gen", "synthetic": "synth", "investigation": "inv", "playbook": "run"}
 #: Built once: on the path of every order the building of a statement costs more than its execution.
@@ -245,9 +248,13 @@ def page(
     for name, value in filters.items():
         column = operations.c.request["mode"].as_string() if name == "mode" else operations.c[name]
         chosen &= column == value
-    newest = select(operations).where(chosen).order_by(operations.c.created_at.desc(), operations.c.id)
+    listed = select(operations).where(chosen, operations.c.request_key.is_distinct_from(UNLISTED))
+    newest = listed.order_by(operations.c.created_at.desc(), operations.c.id)
     rows = tx.connection.execute(newest.limit(limit).offset(offset))
-    total = tx.connection.execute(select(func.count()).select_from(operations).where(chosen)).scalar_one()
+    # Counted apart, since an index alone can count all orders, but does not tell the unlisted ones.
+    unlisted = select(func.count(case((chosen, 1)))).where(operations.c.request_key == UNLISTED).correlate(None)
+    count = select(func.count() - unlisted.scalar_subquery()).select_from(operations).where(chosen)
+    total = tx.connection.execute(count).scalar_one()
     return [StoredOrder(**row._mapping) for row in rows], total
 
 

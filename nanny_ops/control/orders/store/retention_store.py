@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import Column, delete, exists, or_, select, update
+from sqlalchemy import Column, case, delete, exists, or_, select, update
 
 from nanny_ops.control.db.columns import metadata
 from nanny_ops.control.db.database import Tx
@@ -16,6 +16,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.tables.thread import runs
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.orders.store import piece_store
+from nanny_ops.control.orders.store.order_store import UNLISTED
 from nanny_ops.protocol.operation import ENDED, OPEN
 
 #: Tables whose rows are deleted with their order; a reference from any other table keeps the order.
@@ -63,6 +64,13 @@ def old(tx: Tx, before: datetime, now: datetime, limit: int) -> list[str]:
         chosen &= looked_up if column.index else operations.c.id.not_in(select(column).where(column.is_not(None)))
     oldest = select(operations.c.id).where(chosen).order_by(operations.c.finished_at).limit(limit)
     return list(tx.connection.execute(tx.held(oldest, pass_over=True)).scalars())
+
+
+def old_unlisted(tx: Tx, before: datetime, limit: int) -> list[str]:
+    """Return regression checks that ended before an instant; what they have found is kept with their targets."""
+    has_ended = case((operations.c.finished_at < before, 1)) == 1  # an expression has no index, so the key's is used
+    found = select(operations.c.id).where(operations.c.request_key == UNLISTED, has_ended).limit(limit)
+    return list(tx.connection.execute(tx.held(found, pass_over=True)).scalars())
 
 
 def drop(tx: Tx, ids: Collection[str]) -> None:

@@ -19,6 +19,8 @@ def of(own: FailureHistory) -> Condition:
         return Condition(state="needs_repair", since=stamp(own.loss.since or own.lost_at))
     if own.is_hopeless:
         return Condition(state="given_up", since=stamp(own.broken_at))
+    if own.regression is not None:
+        return Condition(state="regressed", since=stamp(own.regression.since))
     if own.is_open and own.restored_at != EPOCH:
         return Condition(state="works", since=stamp(own.restored_at))
     return WORKS

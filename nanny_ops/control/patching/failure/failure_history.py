@@ -24,6 +24,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
@@ -98,13 +99,46 @@ class FailureHistory:
     undone_here_only: list[Version] = field(default_factory=list)
     #: The last patches that have given it suspects.
     harmful_patches: list[str] = field(default_factory=list)
+    #: What its regression checks have found, the most serious first, and what the last one could not read.
+    regressions: list[KnownRegression] = field(default_factory=list)
+    unread: list[str] = field(default_factory=list)
+    #: The packages whose security fixes it has left once for a regression elsewhere, until they are installed.
+    delayed: list[str] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
 
     @property
     def is_open(self) -> bool:
         """Return whether anything of a failure is left."""
+        if self.has_observations:
+            return True
         return bool(self.has_failed or self.damage or self.loss or self.suspects or self.released or self.allowed)
+
+    @property
+    def has_observations(self) -> bool:
+        """Return whether it has any of the fields that no verdict on a patch changes."""
+        return bool(self.regressions or self.unread or self.delayed)
+
+    def observing(self, other: "FailureHistory") -> "FailureHistory":
+        """Return it with those fields of another history."""
+        return replace(self, regressions=other.regressions, unread=other.unread, delayed=other.delayed)
+
+    @property
+    def regression(self) -> KnownRegression | None:
+        """Return the first regression that needs attention."""
+        return next((one for one in self.regressions if one.needs_attention), None)
+
+    @property
+    def unannounced(self) -> list[KnownRegression]:
+        """Return the regressions that are news. Those of a target that needs repair are, if they outlast the repair."""
+        if self.damage is not None:
+            return []
+        found = [one for one in self.regressions if one.needs_attention and one.announced_at is None]
+        return [one for one in found if one.last_seen_at >= self.restored_at]
+
+    def regressions_by(self, version: Version) -> list[KnownRegression]:
+        """Return its regressions for which the other targets leave a version."""
+        return [one for one in self.regressions if version in one.held]
 
     @property
     def damaged_at(self) -> datetime:
@@ -134,6 +168,8 @@ class FailureHistory:
 
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
+        if any(version not in one.held_once for one in self.regressions_by(version)):
+            return True
         return self.search.keeps(version) or version in self.accepted or version in self.undone
 
     def proof_of(self, version: Version) -> Proof:
@@ -146,6 +182,8 @@ class FailureHistory:
 
     def found_at(self, version: Version) -> datetime:
         """Return when a version has become its suspect, or a later one has."""
+        if version not in self.suspects and (found := self.regressions_by(version)):
+            return found[0].found_at
         return self.undone_at if version in self.undone else self.broken_at
 
     @property
@@ -205,6 +243,8 @@ def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | Non
     histories = of_team(tx, team_id)
     unwell = {but, *(place for place, item in histories.items() if item.damage or item.is_half_installed)}
     against = {(place, version) for place, item in histories.items() for version in (*item.accepted, *item.undone)}
+    for place, item in histories.items():
+        against.update((place, version) for one in item.regressions for version in one.held)
     return {
         version
         for version, places in failure_history_store.installed_on(tx, team_id, versions).items()
@@ -273,11 +313,12 @@ def record(
         return  # the guest is as it was, and its patches go on
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
     old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
+    old = old.observing(FailureHistory())
     if verdict.level in PASSED and not old.is_open:
-        put(tx, status, None)
+        put(tx, status, FailureHistory(name=stored.name).observing(stored) if stored.has_observations else None)
         return
     new = replace(
-        _after(tx, old, patch, verdict, looks),
+        _after(tx, old, patch, verdict, looks).observing(stored),
         name=name_of(tx, patch),
         order_id=patch.id,
         placed_at=patch.created_at,
@@ -296,7 +337,7 @@ def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
     status = patch_status_store.find(tx, *place)
     own = of(status)
     if status is not None and own.order_id == order_id and (old := own.before) is not None:
-        new = replace(old, name=own.name, order_id=order_id, placed_at=own.placed_at, before=old)
+        new = replace(old.observing(own), name=own.name, order_id=order_id, placed_at=own.placed_at, before=old)
         if own.damage is not None and old.damage is None:
             loss = replace(own.damage, text=symptom or own.damage.text)
             new = replace(new, loss=loss.adding(old.loss) if old.loss else loss, lost_at=own.broken_at)
@@ -345,6 +386,12 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
     """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
     status = patch_status_store.find(tx, *place)
     own = of(status)
+    if status is not None and own.regression is not None:
+        symptom = own.regression.symptom
+        audit.note(tx, "patch.accept_loss", symptom.patch_id, now, status.team_id, name=own.name, loss=symptom.text)
+        kept = [replace(one, is_accepted=True) if one.needs_attention else one for one in own.regressions]
+        own = replace(own, regressions=kept)
+        put(tx, status, own)
     if status is None or (damage := own.damage or own.loss) is None:
         return
     audit.note(tx, "patch.accept_loss", damage.order_id, now, status.team_id, name=own.name, loss=damage.text)
@@ -397,7 +444,7 @@ def _after_harmless(
 ) -> FailureHistory:
     """Return the history after a patch that has left its target no worse than it has found that."""
     (report,) = _reports(tx, patch, ())
-    pending = _pending(tx, patch)
+    pending = pending_names(tx, patch)
     new = replace(
         old,
         is_half_installed=old.is_half_installed and report.leaves_half_installed,
@@ -428,7 +475,7 @@ def _after_stop(
     if not failed:
         return old
     installed = {(one.name, one.version) for one in changes}.difference(failed)
-    pending = _pending(tx, patch)
+    pending = pending_names(tx, patch)
     return replace(
         old,
         broken_at=patch.finished_at or patch.created_at,
@@ -455,7 +502,8 @@ def _reports(tx: Tx, patch: StoredOrder, looks: Sequence[str]) -> list[PatchRepo
     return [restored(patch_store.report_of(tx, key) or {}) for key in (*looks, patch.id)]
 
 
-def _pending(tx: Tx, patch: StoredOrder) -> set[str]:
+def pending_names(tx: Tx, patch: StoredOrder) -> set[str]:
+    """Return the packages, images and applications that have an update on the target of an order that has ended."""
     status = patch_status_store.find(tx, *status_update.place(tx, patch))
     others = image.pending(tx, status) | updater.pending(status)
     others -= {change.name for change in (*image.changes(tx, patch.id), *_releases(tx, patch.id))}

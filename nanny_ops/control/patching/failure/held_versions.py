@@ -32,6 +32,11 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
         return f"is proven by tries to have broken {join_names(names)}"
+    regressed = [item for item in broken if item.regressions_by(version)]
+    if regressed and not any(version in item.accused for item in broken):
+        is_once = all(version in one.held_once for item in regressed for one in item.regressions_by(version))
+        limit = " (held for one run only)" if is_once and not any(version in item.undone for item in broken) else ""
+        return f"is suspected of a regression on {join_names([item.name for item in regressed])}{limit}"
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         predicate = "was in a failed patch of" if is_stored else "is suspected of having broken"
         return f"{predicate} {join_names(names)}"

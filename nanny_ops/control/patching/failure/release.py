@@ -29,7 +29,9 @@ def for_all(tx: Tx, team_id: str, version: Version, undone_on: Place | None = No
     """
     changes = []
     for place, before in failure_history.of_team(tx, team_id).items():
-        own = before if undone_on else before.releasing([version])
+        own = before
+        if undone_on is None:
+            own = replace(own.releasing([version]), regressions=[one.releasing([version]) for one in own.regressions])
         undone = [one for one in own.undone if (place, one) != (undone_on, version)]
         here_only = [one for one in undone if one == version or one in own.undone_here_only]
         changes.append(Change(place, before, replace(own, undone=undone, undone_here_only=here_only)))

@@ -9,8 +9,16 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import naming
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import condition, failure_history, held_versions, search_summary, way_back
+from nanny_ops.control.patching.failure import (
+    condition,
+    failure_history,
+    held_versions,
+    regression_story,
+    search_summary,
+    way_back,
+)
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
@@ -36,6 +44,8 @@ class TargetStory:
     story: Story | None = None
     #: When a patch has last added to the failure that the story tells.
     failed_at: datetime = EPOCH
+    #: What its last regression check could not read.
+    unread: str = ""
 
 
 #: A target of which no failure is known.
@@ -69,6 +79,11 @@ def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
     return found
 
 
+def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
+    """Return why a regression cannot be ruled out, by the name of each target whose last check was incomplete."""
+    return {one.name: one.unread for one in by_id(tx, teams).values() if one.unread}
+
+
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
     """Return the fields that a verdict alone can fill."""
     breakage = verdict.breakage or Breakage()
@@ -83,6 +98,12 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
         lost_data=verdict.lost_data(),
         notes=[reason.describe() for reason in verdict.reasons[1:] if reason.code in WAY_BACK],
     )
+
+
+def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
+    """Return the story of one of a target's regressions."""
+    named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
+    return regression_story.of(own, first, named)
 
 
 def search_by_hand(named: str) -> str:
@@ -112,10 +133,19 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             story = _of_damage(own, own.damage, held, ways[place], place[1], named)
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
+        elif own.regression is not None and not own.is_hopeless:
+            story = replace(of_regression(tx, team_id, place, own, own.regression), held=held)
+            latest = max(one.found_at for one in own.regressions if one.needs_attention)
+            found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story, failed_at=latest)
+            continue
         else:
             story = _of_working(own, held, named)
+        if notes := regression_story.notes(own):
+            story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
         failed_at = own.lost_at if own.loss and not own.damage else own.broken_at
-        found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story, failed_at=failed_at)
+        found[place] = TargetStory(
+            name=own.name, condition=condition.of(own), story=story, failed_at=failed_at, unread=" ".join(own.unread)
+        )
     return found
 
 

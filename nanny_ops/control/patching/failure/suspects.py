@@ -4,6 +4,8 @@ A target leaves its own suspects, and the versions that an admin has undone on i
 that is accused, in doubt on two targets, or undone on two, unless some target runs it well. A doubt and an undo do not
 add up, since each covers a whole patch, and most patches share a library. A newer version is never held back.
 That depends on no schedule, and goes on after the guest on which a suspect was found is destroyed.
+
+The likely suspect of a regression is left even if some target runs it well, since that may not use what fails.
 """
 
 from collections.abc import Collection, Iterable
@@ -49,6 +51,19 @@ class Suspects:
         shared = {version for version, found in self.versions.items() if _counts_for_all(version, found)}
         rare = {one for one in shared if sum(one in own.search.found for own in self.versions[one]) < WIDESPREAD}
         self._shared = shared - failure_history.proven(tx, team_id, rare) if rare else shared
+        #: The likely suspects of regressions, and those of them that each target leaves for one run only.
+        self._regressed: set[Version] = set()
+        lasting = set(self._shared)
+        for history in self.histories.values():
+            held = {version for one in history.regressions for version in one.held}
+            for version in held.difference(history.suspects):
+                self.versions.setdefault(version, []).append(history)
+            self._regressed |= held - self._shared
+            lasting.update(
+                version for one in history.regressions for version in one.held if version not in one.held_once
+            )
+        self.held_once = self._regressed - lasting
+        self._shared |= self._regressed
         #: When a version has last become a suspect for all; an older check may not know that version.
         self.since = max(map(self._found_at, self._shared), default=EPOCH)
 
@@ -64,7 +79,10 @@ class Suspects:
     def on(self, place: Place, versions: Iterable[Version]) -> list[Version]:
         """Return those of the versions that a target leaves."""
         own = self.of(place)
-        held = set(own.held) | self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
+        held = self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
+        held -= {version for version in self._regressed if own.regressions_by(version)}  # its admin decides
+        held -= {version for version in self.held_once if version[0] in own.delayed}
+        held.update(own.held)
         held.difference_update(own.allowed)
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 

@@ -63,7 +63,7 @@ def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> Non
     assert "No check has shown the services to be healthy." in text_of(play(sim))
     sim.machines["x1"].reported = {"watch": Watch(result="healthy")}
     text = text_of(play(sim))
-    assert "as healthy as before on 1 of 3." in text
+    assert "to run and answer on 1 of 3." in text
     assert "x1, y2, z3: updates not known" in text
 
 

@@ -41,7 +41,7 @@ def test_a_good_patch_shows_its_verdict_reboot_packages_and_rollback(
 ) -> None:
     vars(sim.machines["shop"]).update(reboot_required=True, reported={"watch": Watch(result="healthy")})
     page = patched(console, fleet, sim)
-    for words in ("as healthy as before", "It was rebooted.", "openssl", "nanny-1"):
+    for words in ("ran and answered", "It was rebooted.", "openssl", "nanny-1"):
         assert words in page
     assert "needs a reboot" not in page
     (link,) = re.findall(r'href="(/console/snapshots/[^"]+)">Roll back', page)

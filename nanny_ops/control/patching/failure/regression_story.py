@@ -1,0 +1,101 @@
+"""The words for the regressions of a target, and for what else its regression checks have found."""
+
+from collections.abc import Iterator, Sequence
+
+from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.regression import UNUSED, LaterChange
+from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.text.plural import counted
+
+#: Further symptoms that a story names.
+NAMED = 3
+#: Messages and reports turn this form into local time.
+_TIME = "%Y-%m-%d %H:%M UTC"
+
+
+def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
+    """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
+    symptom = first.symptom
+    return Story(
+        order_id=symptom.patch_id,
+        summary=f"Its patch had passed the health check, but something fails since {first.since:{_TIME}}.",
+        symptom=_what(first),
+        log_line=symptom.quote,
+        log_source=symptom.service or symptom.subject,
+        cause=" ".join(_cause(first)),
+        notes=notes(own, but=first),
+        outlook=" ".join(_outlook(first)),
+        next_step=(
+            f"After a repair, 'nanny-ops patch {named} --dry-run' checks it again. "
+            f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+        ),
+    )
+
+
+def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
+    """Return lines on the open regressions of a target, ``but`` for one, and on what its last check could not read."""
+    others = [one for one in own.regressions if one.symptom.is_open and not one.is_accepted and one is not but]
+    lines = [_in_brief(one) for one in others[:NAMED]]
+    if others[NAMED:]:
+        lines.append(f"It has {counted(len(others) - NAMED, 'further symptom')}.")
+    if own.unread:
+        lines.append(f"Its last regression check was incomplete: {' '.join(own.unread)}")
+    return lines
+
+
+def _what(known: KnownRegression) -> str:
+    symptom = known.symptom
+    return f"{symptom.text or f'{symptom.subject} fails.'} {symptom.before}".strip()
+
+
+def _in_brief(known: KnownRegression) -> str:
+    label = "Perhaps harmless" if known.symptom.is_weak else "Also"
+    parts = [f"{label}, since {known.since:{_TIME}}: {_what(known)}"]
+    if known.likely:
+        parts.append(f"It uses {held_versions.describe(known.likely)}.")
+    if known.symptom.quote:
+        parts.append(f"Its log: {known.symptom.quote}")
+    return " ".join(parts)
+
+
+def _cause(known: KnownRegression) -> Iterator[str]:
+    symptom, likely = known.symptom, known.likely
+    user = symptom.service or symptom.subject
+    others = [one for one in symptom.suspects if one.is_installed and (one.name, one.version) not in likely]
+    used = [(one.name, one.version) for one in others if one.why != NEIGHBOUR]
+    if likely:
+        verb = "is among" if len({number for _, number in likely}) > 1 else "is"
+        yield f"The likely update {verb} {held_versions.describe(likely)}."
+    if used:
+        yield f"{'Other updates' if likely else 'Updates'} that {user} uses: {held_versions.describe(used)}."
+    if not (likely or used):
+        yield f"No installed update is known to affect {user}."
+        if others:
+            yield f"Other services use {held_versions.describe((one.name, one.version) for one in others)}."
+    if symptom.later_changes:
+        yield f"Changed after the patch, and not by nanny-ops: {_changes(symptom.later_changes)}."
+
+
+def _changes(changes: Sequence[LaterChange]) -> str:
+    names = []
+    for change in changes:
+        at = parse_reported(change.at)
+        names.append(f"{change.name} ({at:{_TIME}})" if at else change.name)
+    return join_names(names)
+
+
+def _outlook(known: KnownRegression) -> Iterator[str]:
+    if known.is_out_of_sight:
+        yield f"Its node no longer knows this symptom, which a check has last seen at {known.last_seen_at:{_TIME}}."
+    elif known.symptom.state == UNUSED:
+        yield "A suspect has been replaced, but no client or job has tried it since."
+    if lasting := [version for version in known.held if version not in known.held_once]:
+        yield f"Guests and hosts that lack {held_versions.describe(lasting)} do not get it meanwhile."
+    if known.held_once:
+        versions = held_versions.describe(known.held_once)
+        yield f"Guests and hosts that lack {versions} leave it for one run only, as it may be a security fix."
+    yield "Nothing is undone unless you order it, and its other updates go on."

@@ -1,0 +1,115 @@
+"""The regressions in the failure history of a target. Only a regression check opens or ends one, and never a patch."""
+
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
+from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.regression import MAX_ENTRIES, OBSERVATION_PERIOD, Regression, RegressionCheck
+
+#: Sentences on unread parts that are kept.
+MAX_UNREAD = 4
+NO_RECORD = "Its node has no record of its state before the patch."
+
+
+def open_at(tx: Tx, place: Place) -> list[KnownRegression]:
+    """Return the open regressions of a target; weak and accepted ones come last."""
+    found = [one for one in failure_history.at(tx, place).regressions if one.symptom.is_open]
+    return sorted(found, key=lambda one: not one.needs_attention)
+
+
+def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) -> None:
+    """Store the result of a regression check. One that has compared nothing ends nothing."""
+    own = failure_history.of_target(tx, order)
+    known = {one.symptom.key: one for one in own.regressions}
+    found = []
+    for symptom in {one.key: one for one in check.regressions}.values():
+        earlier = known.pop(symptom.key, None)
+        if earlier is not None or symptom.is_open:
+            new = _followed(earlier, symptom, now)
+            found.append(replace(new, ordinary=_ordinary(tx, order, new)))
+    if check.patch_ids or not check.unread:
+        found += [replace(one, is_out_of_sight=True) for one in known.values() if not one.symptom.is_weak]
+    else:
+        found += known.values()
+    found.sort(key=lambda one: (not one.needs_attention, not one.likely, one.found_at))
+    unread = check.unread[:MAX_UNREAD]
+    if not (check.patch_ids or check.regressions or unread):
+        unread = [NO_RECORD]
+    _put(tx, order, own, replace(own, regressions=sharing_announcements(found)[:MAX_ENTRIES], unread=unread))
+
+
+def record_unread(tx: Tx, place: Place, reason: str) -> None:
+    """Store why a target has not had a regression check that was due."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        failure_history.put(tx, status, replace(failure_history.of(status), unread=[reason]))
+
+
+def record_delays(tx: Tx, patch: StoredOrder) -> None:
+    """Store that a target has had its one run without the security fixes that only doubtful evidence speaks against."""
+    suspects, place = Suspects.of_team(tx, patch.team_id), status_update.place(tx, patch)
+    if suspects.held_once:
+        left = [*suspects.packages(place), *suspects.applications(place), *suspects.images(place)]
+        names = {name for name, _ in suspects.held_once.intersection(left)} & failure_history.pending_names(tx, patch)
+        own = failure_history.at(tx, place)
+        _put(tx, patch, own, replace(own, delayed=sorted({*own.delayed, *names})))
+
+
+def forget_outdated(tx: Tx, order: StoredOrder, now: datetime, *, is_observed: bool) -> None:
+    """Drop what has no effect any more on the target of an order."""
+    own = failure_history.of_target(tx, order)
+    if not own.has_observations:
+        return
+    pending = {(row.name, row.candidate) for row in package_store.pending_of(tx, order.agent_id, order.target)}
+
+    def stays(one: KnownRegression) -> bool:
+        if one.symptom.is_weak:
+            return is_observed and one.symptom.is_open
+        if one.symptom.is_open and not one.is_out_of_sight:
+            return True
+        # A version whose downgrade has ended the symptom stays held until a newer one comes.
+        return one.last_seen_at > now - OBSERVATION_PERIOD or not pending.isdisjoint(one.held)
+
+    new = replace(own, regressions=list(filter(stays, own.regressions)), unread=own.unread if is_observed else [])
+    if own.delayed:
+        new = replace(new, delayed=sorted(failure_history.pending_names(tx, order).intersection(own.delayed)))
+    _put(tx, order, own, new)
+
+
+def _followed(earlier: KnownRegression | None, symptom: Regression, now: datetime) -> KnownRegression:
+    new = KnownRegression(symptom=symptom, found_at=now, last_seen_at=now)
+    if earlier is None:
+        return new
+    if not symptom.is_open:
+        return replace(earlier, symptom=symptom)
+    if not earlier.symptom.is_open and not new.shares_cause(earlier):
+        return new  # another update has brought it back
+    return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
+
+
+def _ordinary(tx: Tx, check: StoredOrder, known: KnownRegression) -> list[Version]:
+    """Return the likely suspects that their patches have rated as no security fixes; an unrated one may be a fix."""
+    if not known.held:
+        return []
+    ids = {one.patch_id or known.symptom.patch_id for one in known.symptom.suspects}
+    found = set(known.ordinary)
+    for patch in order_store.get_many(tx, ids).values():
+        if patch.team_id == check.team_id:
+            changes = failure_history.changes_of(tx, patch.id)
+            found.update((one.name, one.version) for one in changes if one.security is False)
+    return [version for version in known.likely if version in found]
+
+
+def _put(tx: Tx, order: StoredOrder, old: FailureHistory, new: FailureHistory) -> None:
+    if new != old and (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
+        failure_history.put(tx, status, replace(new, name=failure_history.name_of(tx, order)))

@@ -1,0 +1,74 @@
+"""The observation period of a target, kept in its patch status: whether it gets regression checks, and when."""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.store.observation_store import KEY
+from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
+from nanny_ops.protocol.regression import OBSERVATION_PERIOD, RegressionOrder
+
+#: The checks after a patch. After one at 03:00 they see the night's jobs, the morning, noon and the afternoon.
+FIRST_DAY = tuple(timedelta(hours=hours) for hours in (2, 6, 11, 15))
+#: The daily check usually comes sooner. But each patch puts that off, and its interval may be longer.
+LONGEST_GAP = timedelta(hours=25)
+#: No check begins so shortly before the end of the period, since the node counts from a slightly earlier time.
+MARGIN = timedelta(hours=2)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Period:
+    """The last patch of a target that has changed it and has passed its health check."""
+
+    patch_id: str
+    patched_at: datetime
+    #: When it gets a regression check of its own, unless a dry run makes one before.
+    due_at: datetime
+    #: Whether that check follows an admin's order, so that it does not depend on the scheduled checks.
+    is_asked: bool = False
+
+    def after_check(self, now: datetime) -> "Period":
+        """Return it with the time of the check that follows one of now."""
+        later = [self.patched_at + delay for delay in FIRST_DAY if self.patched_at + delay > now]
+        return replace(self, due_at=min(later, default=now + LONGEST_GAP))
+
+
+def of(status: Upkeep | None) -> Period | None:
+    """Return the stored period of a target, which may be over."""
+    stored = status.body.get(KEY) if status else None
+    return msgspec.convert(stored, Period) if stored else None
+
+
+def current(status: Upkeep | None, now: datetime) -> Period | None:
+    """Return the period of a target while it lasts: for a week, and then while a regression is open."""
+    found = of(status)
+    if found is None or now < found.patched_at + OBSERVATION_PERIOD - MARGIN:
+        return found
+    symptoms = [one.symptom for one in failure_history.of(status).regressions]
+    return found if any(one.is_open and not one.is_weak for one in symptoms) else None
+
+
+def check_for(tx: Tx, agent: Agent | None, place: Place, now: datetime) -> RegressionOrder | None:
+    """Return what makes a dry run of a target a regression check too; None if it needs none, or can have none."""
+    if agent is None or REGRESSION_CHECK not in agent.features:
+        return None
+    found = current(patch_status_store.find(tx, *place), now)
+    return RegressionOrder(patch_id=found.patch_id) if found else None
+
+
+def put(tx: Tx, place: Place, new: Period | None) -> None:
+    """Store the period of a target; None removes it."""
+    status = patch_status_store.find(tx, *place)
+    if status is None or of(status) == new:
+        return
+    body = {name: value for name, value in status.body.items() if name != KEY}
+    if new is not None:
+        body[KEY] = msgspec.to_builtins(new)
+    patch_status_store.put(tx, replace(status, body=body))

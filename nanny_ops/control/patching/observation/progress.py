@@ -1,0 +1,79 @@
+"""What the end of a patch or a dry run means for the observation of its target. This places no order."""
+
+from datetime import datetime
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import regressions
+from nanny_ops.control.patching.observation import news
+from nanny_ops.control.patching.observation import period as observation_period
+from nanny_ops.control.patching.observation.period import FIRST_DAY, Period
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
+from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.text.shortening import shortened
+from nanny_ops.protocol.verdict import DOWN
+
+#: Characters of the reason why a check has failed.
+MAX_REASON = 300
+
+
+def after_result(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Begin the period of a patch that has passed, or store what a regression check has found."""
+    spec, place = order.request_as(PatchSpec), status_update.place(tx, order)
+    if spec.regression_check is not None:
+        _after_check(tx, order, report, now)
+    if spec.mode == "apply" and report is not None and _has_passed_check(tx, order, report):
+        _begin(tx, order, now)
+    # A rollout turns a patch into a dry run if all its updates are held.
+    if (spec.mode == "apply" or spec.held_back) and not step_end.was_prevented(patch_verdict.end_of(tx, order)):
+        regressions.record_delays(tx, order)
+    is_observed = observation_period.current(patch_status_store.find(tx, *place), now) is not None
+    regressions.forget_outdated(tx, order, now, is_observed=is_observed)
+
+
+def after_failed_check(tx: Tx, order: StoredOrder) -> None:
+    """Store that a regression check has ended without a comparison."""
+    if order.guest_id is None and order.outcome not in {Outcome.CANCELLED, Outcome.TARGET_STOPPED}:
+        reason = shortened(f"It has compared nothing. {order.reason}".strip(), MAX_REASON)
+        regressions.record_unread(tx, status_update.place(tx, order), reason)
+
+
+def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    if report is None or report.regression_check is None:
+        after_failed_check(tx, order)
+        return
+    regressions.record(tx, order, report.regression_check, now)
+    place = status_update.place(tx, order)
+    found = observation_period.of(patch_status_store.find(tx, *place))
+    if found is not None and not found.is_asked:
+        observation_period.put(tx, place, found.after_check(now))
+    # The health check after a bake time may yet fail its target, which has a message of its own.
+    if report.regression_check.regressions and not order.request_as(PatchSpec).verifies:
+        news.announce(tx, order.team_id, now)
+
+
+def _has_passed_check(tx: Tx, patch: StoredOrder, report: PatchReport) -> bool:
+    verdict = patch_verdict.of(patch)
+    if report.watch is None or report.rolled_back or not verdict.changed:
+        return False
+    if verdict.level in DOWN and verdict.level != "unknown":  # a later check may clear a doubt
+        return False
+    agent = agent_store.find(tx, patch.agent_id)
+    return agent is not None and REGRESSION_CHECK in agent.features
+
+
+def _begin(tx: Tx, patch: StoredOrder, now: datetime) -> None:
+    place, ended_at = status_update.place(tx, patch), patch.finished_at or now
+    earlier = observation_period.of(patch_status_store.find(tx, *place))
+    if earlier is not None and earlier.patched_at > ended_at:  # a late result
+        return
+    is_asked = earlier is not None and earlier.is_asked
+    due_at = now if is_asked else ended_at + FIRST_DAY[0]
+    observation_period.put(tx, place, Period(patch_id=patch.id, patched_at=ended_at, due_at=due_at, is_asked=is_asked))

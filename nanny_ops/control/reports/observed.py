@@ -1,0 +1,35 @@
+"""What a report says of regression checks: which targets get them, and where the last one could not read."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.store import observation_store
+from nanny_ops.control.reports import notes
+from nanny_ops.protocol.report import ReportItem, ReportTarget
+from nanny_ops.protocol.text.plural import first_of
+
+
+def marked(tx: Tx, team_id: str, targets: Sequence[ReportTarget]) -> list[ReportTarget]:
+    """Return the targets, with the fact ``observed`` on those whose observation period has begun with this work."""
+    begun = {stored["patch_id"] for team, _, stored in observation_store.periods(tx) if team == team_id}
+    found = []
+    for target in targets:
+        search = target.verdict.search if target.verdict else None
+        patches = [target.order_id, *(one.order_id for one in (search.kept if search else ()))]
+        found.append(_observed(target) if "checked" in target.facts and begun.intersection(patches) else target)
+    return found
+
+
+def _observed(target: ReportTarget) -> ReportTarget:
+    facts = target.facts | {"observed": []}
+    facts = {kind: facts[kind] for kind in notes.SENTENCES if kind in facts}
+    return replace(target, facts=facts, notes=notes.sentences(facts))
+
+
+def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:
+    """Yield one item for the targets whose last regression check was incomplete."""
+    if found := story.unread(tx, [team_id]):
+        name = f"The last regression check was incomplete on {first_of(list(found), notes.NAMED)}"
+        yield ReportItem(name=name, lines=[f"{target}: {why}" for target, why in found.items()][: notes.NAMED])
