@@ -198,7 +198,7 @@ class Settings(BaseModel):
     survey_hours: int = Field(
         24,
         ge=0,
-        description="Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables them.",
+        description="Hours between the dry runs that find pending updates; 0 disables them and regression checks.",
     )
     advisory_feeds: Switch = Field(
         "off", description="Download security advisories from their publishers every six hours, to find known CVEs."

@@ -16,7 +16,7 @@ RULE = "failed-patch"
 
 
 def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
-    """Return a diagnosis whose first cause is the story of a target that needs repair; of other trouble it is a lead.
+    """Return a diagnosis whose first cause is the story of a loss or a regression; of other trouble it is a lead.
 
     Automatic investigations get neither, since their message would repeat that of the patch.
     """
@@ -26,7 +26,7 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
     if target.story is None or not target.condition.needs_attention:
         return diagnosis
     cause = _cause(target.condition, target.story)
-    if target.condition.state != "needs_repair":
+    if target.condition.state not in {"needs_repair", "regressed"}:
         return replace(diagnosis, leads=[replace(cause, confidence="Low"), *diagnosis.leads])
     others, plan = statement(diagnosis), target.story.next_step
     if diagnosis.causes:

@@ -36,7 +36,8 @@ def fields(row: Mapping[str, Any]) -> dict[str, str]:
         return {}
     condition, story = _read(row)
     since = f" since {written(condition.since)}" if condition.since else ""
-    return {"condition": condition.words + since, "failure": "\n".join(story.facts()), "next step": story.next_step}
+    label = "failure" if story.headlines() else "notes"
+    return {"condition": condition.words + since, label: "\n".join(story.facts()), "next step": story.next_step}
 
 
 def _read(row: Mapping[str, Any]) -> tuple["Condition", "Story"]:

@@ -107,6 +107,9 @@ def _ordinary(tx: Tx, check: StoredOrder, known: KnownRegression) -> list[Versio
         if patch.team_id == check.team_id:
             changes = failure_history.changes_of(tx, patch.id)
             found.update((one.name, one.version) for one in changes if one.security is False)
+    # For a target that is further behind, the same version may also bring an earlier fix.
+    for rows in package_store.pending_named(tx, check.team_id, {name for name, _ in known.likely}).values():
+        found.difference_update((row.name, row.candidate) for row in rows if row.security)
     return [version for version in known.likely if version in found]
 
 

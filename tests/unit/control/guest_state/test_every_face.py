@@ -202,9 +202,21 @@ def test_every_face_tells_the_condition_of_a_guest(site: Site, state: str) -> No
     assert named == dict.fromkeys(texts, troubles & {state})
     if state in troubles:
         assert [face for face in STORIES if story.gist() not in texts[face]] == []
+    if state == "regressed":
+        assert [face for face in STORIES if LOG_LINE not in texts[face] or story.cause not in texts[face]] == []
+        assert "shop-app" in site.typed("status", on_terminal=False)
     if state == "needs_repair":
         assert [face for face in STORIES if LOG_LINE not in texts[face]] == []
         assert "Cause (failed-patch" in texts["investigation"]
+
+
+def test_status_and_report_name_a_regression_check_that_has_failed(site: Site) -> None:
+    site.sim.publish("shop-app")
+    site.sim.order("shop")
+    site.sim.found["shop"] = None
+    site.sim.order("shop", ["dry-run"])
+    assert "incomplete on shop" in site.typed("status", on_terminal=False)
+    assert "incomplete on shop" in next_report(site)
 
 
 def test_the_assistant_tells_of_a_broken_guest_that_was_marked_as_seen(site: Site) -> None:

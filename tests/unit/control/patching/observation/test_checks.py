@@ -132,4 +132,4 @@ def test_a_regression_is_followed_only_by_orders_that_read(sim: ObservedFleet) -
     assert [job.kind for job in sim.jobs[1:]] == ["dry-run"] * 3
     for spec in (job.order.request_as(PatchSpec) for job in sim.jobs[1:]):
         assert spec.is_only_regression_check
-        assert not (spec.remedy_until or spec.restart_services or spec.start_stopped or spec.hooks or spec.verifies)
+        assert not any([spec.remedy_until, spec.restart_services, spec.start_stopped, spec.hooks, spec.verifies])

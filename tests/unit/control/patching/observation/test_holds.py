@@ -6,6 +6,7 @@ from datetime import datetime
 import pytest
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables.core import packages
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.schedules import hold_list
@@ -38,6 +39,13 @@ def test_strangers_keep_a_security_fix_from_another_guest_for_one_run_only(sim: 
     sim.sees("shop", sim.symptom("shop", "libssl", strangers_can_cause=True, key="another request"))
     assert left_by_patch(sim) == []
     assert not sim.history("blog").is_open
+
+
+def test_an_update_counts_as_a_security_fix_if_it_is_one_for_any_guest(sim: ObservedFleet) -> None:
+    sim.order("blog", ["dry-run"])
+    sim.database.write_now(lambda tx: tx.connection.execute(packages.update().values(security=True)))
+    sim.sees("shop", sim.symptom("shop", "tool", strangers_can_cause=True))
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["tool"], []]
 
 
 def test_strangers_cannot_have_a_patch_refused_that_names_a_security_fix(sim: ObservedFleet) -> None:

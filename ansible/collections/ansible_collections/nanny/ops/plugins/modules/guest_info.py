@@ -56,7 +56,8 @@ guests:
       returned: always
       sample: pending
     condition:
-      description: Its C(state) is V(works), V(needs_repair), V(given_up) or V(unknown), and C(since) a time in UTC.
+      description: Its C(state) is V(works), V(needs_repair), V(regressed), V(given_up) or V(unknown),
+        and C(since) a time in UTC.
       type: dict
       returned: from control planes of version 0.7.0 on
       sample: {state: needs_repair, since: "2027-01-31T02:00:00.000Z"}
