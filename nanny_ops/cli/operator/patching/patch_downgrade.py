@@ -1,0 +1,127 @@
+"""``nanny-ops patch downgrade``: list the recent updates of a guest, and take one back."""
+
+import shlex
+import uuid
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from nanny_ops.cli.operator.patching import patch_choice, patch_wait
+from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
+from nanny_ops.cli.terminal import prompt
+from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
+from nanny_ops.client import Client
+from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
+from nanny_ops.protocol.logic import probe_text
+from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.text.plural import counted, first_of
+
+COLUMNS: dict[str, Column] = {
+    "update": "source",
+    "used by": "used_by",
+    "version": "version",
+    "installed": ("installed_at", age),
+    "details": Note("details"),
+}
+#: The services that a row names.
+NAMED = 4
+Words = list[str] | None
+
+
+def downgrade(
+    target: TargetName,
+    packages: Annotated[
+        Words, typer.Argument(metavar="[PACKAGE]...", help="Binary or source packages; without any, list the updates.")
+    ] = None,
+    search: Annotated[bool, typer.Option("--search", help="Try one update at a time until the symptom ends.")] = False,
+    probe: Annotated[Words, typer.Option(help="A check that shows the fault, such as a URL; repeatable.")] = None,
+    allow_vendor: Annotated[
+        bool, typer.Option("--allow-vendor", help="Also a vendor's release, which may have migrated data.")
+    ] = False,
+    ignore_exclusion: Annotated[bool, typer.Option("--ignore-exclusion", help="Also an excluded guest.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
+    host: AsHost = False,
+    yes: Yes = False,
+    as_json: AsJson = False,
+) -> None:
+    """Take a recent update back, and keep the data.
+
+    It names the security fixes that this removes, asks, and waits. The exit code is 18 if the symptom stays.
+    """
+    is_list = not (packages or search)
+    if is_list and yes:  # a script whose variable is empty must not pass for a downgrade
+        raise SettingsError("Name a package, or give --search. Without --yes, this lists the recent updates.")
+    if as_json and not (is_list or dry_run or yes):
+        raise SettingsError("With --json nothing is asked; give --yes.")
+    terms = {
+        "packages": patch_choice.split_values(packages),
+        "search": search,
+        "probes": [probe_text.parse(text) for text in probe or ()],
+        "allow_vendor": allow_vendor,
+        "ignore_exclusion": ignore_exclusion,
+    }
+    with connect() as client:
+        request = {**find_target(client, target, host=host).address, **terms}
+        plan = client.plan_downgrade(request)
+        if plan.refusal:
+            raise Conflict(plan.refusal)
+        if as_json and (is_list or dry_run):
+            show_one(asdict(plan), as_json=True)
+        elif is_list:
+            _show_updates(plan, [target, "--host"] if host else [target])
+        elif dry_run:
+            print_lines(_describe(plan))
+        else:
+            _confirm(plan, yes=yes)
+            _follow(client, client.place_downgrade(request, key=str(uuid.uuid4())), as_json=as_json)
+
+
+def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
+    print_lines(plan.symptoms)
+    if plan.updates:
+        title = f"Recent updates of {plan.name}, the likeliest cause first"
+        show([_row(one) for one in plan.updates], COLUMNS, as_json=False, title=printable(title))
+    print_lines(plan.notes)
+    if first := next((one for one in plan.updates if not one.refusal), None):
+        print_lines([f"To take one back: nanny-ops patch downgrade {shlex.join([*target, first.source])}"])
+
+
+def _row(update: DowngradeChoice) -> dict[str, str]:
+    details = ["Suspect."] if update.is_suspect else []
+    if update.security:
+        details.append(f"Fixes {counted(len(update.cves), 'CVE')}." if update.cves else "Security fix.")
+    return {
+        "source": update.source,
+        "used_by": first_of([name.removesuffix(".service") for name in update.services], NAMED),
+        "version": update.packages[0].version if update.packages else "",
+        "installed_at": update.installed_at,
+        "details": " ".join([*details, update.refusal]).strip(),
+    }
+
+
+def _describe(plan: DowngradePlan) -> list[str]:
+    packages = [package for update in plan.updates if update.source in plan.chosen for package in update.packages]
+    return [*plan.warnings, *(f"{one.name}: {one.version} -> {one.old_version}" for one in packages), *plan.notes]
+
+
+def _confirm(plan: DowngradePlan, *, yes: bool) -> None:
+    typer.echo("\n".join(map(printable, _describe(plan))), err=True)
+    if not (yes or prompt.confirm(f"Go ahead on {printable(plan.name)}?")):
+        typer.echo("Nothing was changed.", err=True)
+        raise typer.Exit(1)
+
+
+def _follow(client: Client, placed: DowngradeRun, *, as_json: bool) -> None:
+    with patch_wait.report_if_interrupted(f"nanny-ops order show {placed.id}"):
+        for _, event in client.watch("orders", placed.id):
+            if event.get("status") == Status.RUNNING and event.get("reason"):
+                typer.echo(printable(event["reason"]), err=True)
+        ended = client.downgrade(placed.id)
+    if as_json:
+        show_one(asdict(ended), as_json=True)
+    else:
+        print_lines([f"{ended.name}: {ended.reason}"])
+    raise typer.Exit(patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))

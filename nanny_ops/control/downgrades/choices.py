@@ -1,0 +1,77 @@
+"""The recent updates of a target, the likeliest cause of a fault first."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from datetime import datetime
+
+from nanny_ops.control.advisories import fixes
+from nanny_ops.control.advisories.matching import Finding
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.patching.failure import failure_history, regressions
+from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.downgrade_run import DowngradeChoice
+from nanny_ops.protocol.patch_report import restored
+
+#: The services that use a package, each with the place of that package in the service's list; 0 is the closest.
+Users = dict[str, int]
+
+
+def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[DowngradeChoice]:
+    """Return the updates: suspects, then those that services use, the newest and closest first, then the others."""
+    suspects, users = _suspects(tx, machine), _users(tx, machine.updates)
+    older = {bare_name(one.name): one.old_version for update in machine.updates for one in update.packages}
+    reopened = fixes.reopened(tx, machine.place, older)
+    days = sorted({update.installed_at[:10] for update in machine.updates}, reverse=True)
+    ranked = []
+    for update in machine.updates:
+        used = users[update.source]
+        suspicion = next((place for place, name in enumerate(suspects) if update.has(name)), len(suspects))
+        findings = sorted((one for one in reopened if one.package == update.source), key=_urgency)
+        refusal = downgrade.refusal(update.source, [update], now, allow_vendor=allow_vendor)
+        choice = DowngradeChoice(
+            **vars(update),
+            services=sorted(used, key=used.__getitem__),
+            is_suspect=suspicion < len(suspects),
+            security=bool(findings) or _is_security(update),
+            cves=[one.cve for one in findings],
+            exploited=[one.cve for one in findings if one.exploited],
+            refusal_code=refusal.code if refusal else "",
+            refusal=refusal.text if refusal else "",
+        )
+        age, distance = days.index(update.installed_at[:10]), min(used.values(), default=0)
+        # A library that all services load would hardly have broken only one of them.
+        ranked.append(((suspicion, not used, age, distance, len(used), update.source), choice))
+    return [choice for _, choice in sorted(ranked, key=lambda pair: pair[0])]
+
+
+def _suspects(tx: Tx, machine: Machine) -> list[str]:
+    search = failure_history.of(machine.status).search
+    symptoms = sorted((one.symptom for one in regressions.open_at(tx, machine.place)), key=lambda one: one.is_weak)
+    of_the_night = [name for name, _ in (*search.blamed, *search.guessed)]
+    return [*of_the_night, *(one.name for symptom in symptoms for one in symptom.suspects)]
+
+
+def _users(tx: Tx, updates: Sequence[RecentUpdate]) -> defaultdict[str, Users]:
+    sources = {bare_name(one.name): update.source for update in updates for one in update.packages}
+    found = defaultdict[str, Users](dict)
+    for patch_id in sorted({update.patch_id for update in updates}):
+        for used in restored(patch_store.report_of(tx, patch_id) or {}).service_updates:
+            names = [sources[name] for name in map(bare_name, used.packages) if name in sources]
+            for distance, source in enumerate(dict.fromkeys(names)):
+                found[source].setdefault(used.service, distance)
+    return found
+
+
+def _is_security(update: RecentUpdate) -> bool | None:
+    ratings = {one.security for one in update.packages}
+    if True in ratings:
+        return True
+    return None if None in ratings else False
+
+
+def _urgency(finding: Finding) -> tuple[bool, str]:
+    return not finding.exploited, finding.cve

@@ -1,0 +1,209 @@
+"""The course of a downgrade: which order follows the one that has ended.
+
+Named updates are downgraded together, and then checked. A search checks first, and then tries one update at a time.
+It does not halve them as the night does: to narrow a half down, it would have to break a working guest again by day.
+"""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import ending, steps, symptoms
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Step
+from nanny_ops.control.orders import lifecycle, order_service, parent
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
+from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.verdict import DOWN
+
+#: For how long a search waits for a client or a job to use a downgraded version, and how often it looks.
+PATIENCE, CHECK_INTERVAL = timedelta(minutes=20), timedelta(minutes=2)
+#: The outcomes with which the node declines one update, as when another package depends on it.
+_DECLINED = (Outcome.REFUSED, Outcome.SCRIPT_FAILED, Outcome.NOTHING_TO_DO)
+
+
+def advance(tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
+    """Take the next step; return when another one is due, unless an order ends before."""
+    spec, progress = order.request_as(DowngradeSpec), order.result_as(Progress)
+    last = order_store.find(tx, progress.orders[-1]) if progress.step else None
+    if last is not None and last.status in OPEN:
+        return None
+    if order.status == Status.PENDING:
+        order = lifecycle.move(tx, order, Status.RUNNING, now, started_at=now)
+    if (agent := agent_store.get(tx, spec.agent_id, [order.team_id])) is None:
+        _finish(tx, order, progress, Outcome.TARGET_LOST, "Its agent has left the team.", now)
+        return None
+    try:
+        course = _Course(tx, order, progress, Machine.read(tx, agent, spec.vmid), now)
+        course.follow(last)
+    except (Conflict, NotFound, NoScriptForTarget, ValidationFailed) as error:
+        outcome = Outcome.PARTIAL if progress.has_changed else Outcome.REFUSED
+        _finish(tx, order, progress, outcome, f"The next step was refused: {error.message}", now)
+        return None
+    return course.due_at
+
+
+class _Course:
+    def __init__(self, tx: Tx, order: StoredOrder, progress: Progress, machine: Machine, now: datetime) -> None:
+        self._tx, self._order, self._progress, self._machine, self._now = tx, order, progress, machine, now
+        self._spec = order.request_as(DowngradeSpec)
+        self._drafts = steps.Drafts(tx, machine, self._spec, order.created_by, now)
+        self.due_at: datetime | None = None
+
+    def follow(self, last: StoredOrder | None) -> None:
+        step, self._progress.step = self._progress.step, ""
+        if last is None:
+            self._begin()
+        elif step == "check":
+            self._after_check(last)
+        elif step == "downgrade":
+            self._after_downgrade(last)
+        else:
+            self._after_reinstall(last)
+
+    def _begin(self) -> None:
+        if self._progress.waiting and not self._spec.search:
+            self._downgrade(self._progress.waiting)
+        else:
+            self._check()
+
+    def _downgrade(self, sources: list[str]) -> None:
+        updates = [one for one in self._machine.updates if one.source in sources]
+        if not updates:
+            raise Conflict(f"The update of {sources[0]} is no longer installed.")
+        self._place("downgrade", self._drafts.downgrade(updates), f"Downgrading {ending.sources(updates)}.")
+
+    def _after_downgrade(self, patch: StoredOrder) -> None:
+        progress, verdict = self._progress, patch_verdict.of(patch)
+        report = restored(patch_store.report_of(self._tx, patch.id) or {})
+        progress.on_trial = [] if report.rolled_back else report.downgraded
+        progress.has_changed |= bool(progress.on_trial) or verdict.changed is not False
+        progress.needs_reboot = bool(report.reboot_required)
+        progress.is_worse = verdict.level in DOWN
+        source = progress.waiting.pop(0) if self._spec.search else ""
+        if progress.on_trial:
+            progress.changed_at, progress.symptom = patch.finished_at or self._now, "unknown"
+        if progress.on_trial and patch.outcome in GOOD and not progress.is_worse:
+            self._check()
+        elif self._spec.search and progress.on_trial:
+            progress.is_worse = True
+            self._reinstall()
+        elif self._spec.search and patch.outcome in _DECLINED and verdict.changed is False:
+            progress.skipped.append(source)
+            self._try_next()
+        else:
+            self._fail(patch, "The downgrade")
+
+    def _check(self) -> None:
+        if self._progress.symptoms:
+            self._place("check", self._drafts.check(self._progress.symptoms), "Checking for the symptom.")
+        else:
+            self._succeed(ending.unseen(self._machine, self._progress))
+
+    def _after_check(self, check: StoredOrder) -> None:
+        progress = self._progress
+        states = symptoms.read(self._tx, self._machine, check, progress.symptoms, progress.changed_at)
+        progress.symptoms = [key for key, state in states.items() if state != "ended"]
+        progress.symptom = "stays" if "stays" in states.values() else "unknown"
+        if "ended" in states.values():
+            progress.guilty, progress.on_trial = progress.downgraded, []
+        has_looked = check.outcome in (*GOOD, Outcome.PARTIAL)
+        if not progress.symptoms:
+            progress.symptom = "ended"
+            self._succeed("The symptom has ended." if progress.guilty else "The check shows no symptom.")
+        elif progress.symptom == "stays":
+            self._after_symptom_stays()
+        elif self._spec.search and has_looked and self._now < progress.changed_at + PATIENCE:
+            self._wait()
+        elif self._spec.search:
+            self._end(Outcome.UNKNOWN, f"{ending.not_known(check)} {ending.HOW_TO_GO_ON}")
+        else:
+            self._succeed(ending.not_known(check))
+
+    def _after_symptom_stays(self) -> None:
+        if not self._spec.search:
+            self._end(Outcome.UNHEALTHY, ending.stays(self._machine, self._progress))
+        elif self._progress.on_trial:
+            self._reinstall()
+        else:
+            self._try_next()
+
+    def _reinstall(self) -> None:
+        updates = self._progress.on_trial
+        reason = f"That has not helped. Installing the update of {ending.sources(updates)} again."
+        self._place("reinstall", self._drafts.reinstall(updates), reason)
+
+    def _after_reinstall(self, patch: StoredOrder) -> None:
+        progress = self._progress
+        tried = progress.on_trial
+        progress.on_trial = [one for one in tried if one in self._machine.downgraded]
+        progress.has_changed |= patch_verdict.of(patch).changed is not False
+        is_newly_broken = symptoms.needs_repair(self._machine) and symptoms.DAMAGE not in progress.symptoms
+        if progress.on_trial or is_newly_broken or patch_verdict.of(patch).level in DOWN:
+            self._fail(patch, f"Installing the update of {ending.sources(tried)} again")
+            return
+        done = progress.skipped if progress.is_worse else progress.cleared
+        done += dict.fromkeys(one.source for one in tried)
+        progress.symptom = "stays"
+        self._try_next()
+
+    def _try_next(self) -> None:
+        if self._progress.waiting:
+            self._downgrade(self._progress.waiting[:1])
+        else:
+            self._end(Outcome.UNHEALTHY, ending.not_found(self._machine, self._progress))
+
+    def _wait(self) -> None:
+        self.due_at = self._now if self._progress.is_cancelled else self._now + CHECK_INTERVAL
+        self._save("Waiting for a client or a job to use the downgraded version.")
+
+    def _place(self, step: Step, draft: StoredOrder, reason: str) -> None:
+        if self._progress.is_cancelled:
+            self._end(Outcome.CANCELLED, "It was cancelled.")
+            return
+        child = replace(draft, parent_id=self._order.id)
+        placed = order_service.place_step(self._tx, child, f"{len(self._progress.orders)}/{step}", self._now)
+        self._progress.orders.append(placed.id)
+        self._progress.step = step
+        self._save(reason)
+
+    def _save(self, reason: str) -> None:
+        result = msgspec.to_builtins(self._progress)
+        lifecycle.change(self._tx, self._order, result=result, reason=reason, updated_at=self._now)
+
+    def _succeed(self, text: str) -> None:
+        self._end(Outcome.OK if self._progress.downgraded else Outcome.NOTHING_TO_DO, text)
+
+    def _fail(self, patch: StoredOrder, subject: str) -> None:
+        outcome = Outcome(patch.outcome or Outcome.UNKNOWN)
+        if outcome in GOOD:
+            outcome = Outcome.UNHEALTHY if symptoms.needs_repair(self._machine) else Outcome.PARTIAL
+        elif outcome is Outcome.EXPIRED and patch.started_at:
+            outcome = Outcome.UNKNOWN
+        self._end(outcome, ending.failure(patch, subject))
+
+    def _end(self, outcome: Outcome, text: str) -> None:
+        _finish(self._tx, self._order, self._progress, outcome, text, self._now)
+
+
+def _finish(tx: Tx, order: StoredOrder, progress: Progress, outcome: Outcome, text: str, now: datetime) -> None:
+    status = Status.COMPLETED if outcome in GOOD else Status.FAILED
+    if outcome is Outcome.CANCELLED:
+        status = Status.CANCELLED
+    reason = ending.summary(progress, text)
+    lifecycle.move(tx, order, status, now, outcome=outcome.value, reason=reason, result=msgspec.to_builtins(progress))
+    detail = {
+        "outcome": outcome.value,
+        "reason": reason,
+        "symptom": progress.symptom,
+        "packages": [one.source for one in progress.downgraded],
+    }
+    parent.emit(tx, order.team_id, order.id, "downgrade.ended", detail, now, name=order.spec.name)

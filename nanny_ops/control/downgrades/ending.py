@@ -1,0 +1,78 @@
+"""The sentences with which a downgrade ends."""
+
+from collections.abc import Sequence
+
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.downgrade import offer
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.text.plural import counted
+
+HOW_TO_GO_ON = "If it fails again, repeat the search, which goes on from here."
+
+
+def sources(updates: Sequence[RecentUpdate]) -> str:
+    """Return the names of some updates."""
+    return join_names(dict.fromkeys(one.source for one in updates))
+
+
+def summary(progress: Progress, result: str) -> str:
+    """Return a result with the versions that the target has now."""
+    lines = [result]
+    if progress.downgraded:
+        older = join_names(f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1])
+        lines = [f"Downgraded {older}.", result, "A downgraded update is held back until there is a newer version."]
+    elif not progress.has_changed:
+        lines.append("No package was changed.")
+    if progress.cleared:
+        lines.append(f"Not the cause, and installed again: {join_names(progress.cleared)}.")
+    if progress.skipped:
+        lines.append(f"Could not be tried alone: {join_names(progress.skipped)}.")
+    if progress.needs_reboot and progress.downgraded:
+        lines.append("A reboot is required; until then some programs may run the newer version.")
+    return " ".join(lines)
+
+
+def unseen(machine: Machine, progress: Progress) -> str:
+    """Return the result for a target on which no check has seen a fault."""
+    if not progress.downgraded:
+        return "None of these updates is installed."
+    again = offer.reinstall_command(machine.named, progress.downgraded)
+    return f"No check had seen a fault, so test it yourself. If it stays, '{again}' undoes the downgrade."
+
+
+def not_known(check: StoredOrder) -> str:
+    """Return why a check has shown neither the symptom nor its end."""
+    start = "Whether the symptom has ended is not known yet"
+    if check.outcome in (*GOOD, Outcome.PARTIAL):
+        return f"{start}: the check has seen neither a failure nor a success since."
+    return f"{start}: the check has no result. {check.reason}".strip()
+
+
+def stays(machine: Machine, progress: Progress) -> str:
+    """Return the result of a downgrade by name that has not ended all symptoms."""
+    lines = ["One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."]
+    if progress.on_trial:
+        lines.append(f"To undo the downgrade, run '{offer.reinstall_command(machine.named, progress.on_trial)}'.")
+    if machine.updates:
+        lines.append(f"'{offer.command(machine.named)}' lists the other updates.")
+    return " ".join(lines)
+
+
+def not_found(machine: Machine, progress: Progress) -> str:
+    """Return the result of a search that has no update left to try."""
+    start = "One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."
+    untried = [one for one in machine.updates if one.source not in (*progress.cleared, *progress.skipped)]
+    if not untried:
+        return f"{start} To look for another cause, run 'nanny-ops investigate {machine.named}'."
+    rest = counted(len(untried), "update was", "updates were")
+    return f"{start} {rest} not tried; see '{offer.command(machine.named)}', or repeat the search."
+
+
+def failure(patch: StoredOrder, subject: str) -> str:
+    """Return how a patch has failed; ``subject`` says what it was to do."""
+    end = "has made the guest worse, and was rolled back" if patch.outcome == Outcome.ROLLED_BACK else "did not succeed"
+    return " ".join(filter(None, [f"{subject} {end}.", patch.reason, f"See 'nanny-ops patch show {patch.id}'."]))

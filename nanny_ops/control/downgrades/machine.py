@@ -1,0 +1,46 @@
+"""The guest or host that a downgrade is for, with what is stored about it."""
+
+from dataclasses import dataclass
+
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.guests import naming
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.target import Target
+from nanny_ops.control.patching.downgrade import recent_updates
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.protocol.downgrade import RecentUpdate
+
+
+@dataclass(frozen=True, kw_only=True)
+class Machine:
+    """A target as one transaction has read it."""
+
+    agent: Agent
+    target: Target
+    place: Place
+    status: Upkeep | None
+    #: Its name for people, and the word for it in a command.
+    name: str
+    named: str
+    updates: list[RecentUpdate]
+    downgraded: list[RecentUpdate]
+
+    @classmethod
+    def read(cls, tx: Tx, agent: Agent, vmid: str | int) -> "Machine":
+        """Read the target that a request names. Raises Conflict, ValidationFailed."""
+        target = order_target.find(tx, agent, vmid)
+        place = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
+        status = patch_status_store.find(tx, *place)
+        return cls(
+            agent=agent,
+            target=target,
+            place=place,
+            status=status,
+            name=target.guest.name if target.guest else str(target.vmid or agent.hostname),
+            named=naming.in_command(tx, agent.team_id, *place) or naming.of_host(agent.hostname),
+            updates=recent_updates.of(tx, status),
+            downgraded=[one.update for one in recent_updates.record_of(status).downgraded],
+        )

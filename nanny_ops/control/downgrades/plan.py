@@ -1,0 +1,177 @@
+"""Plan a downgrade: the updates that it takes back, the fixes that it removes, and what refuses it."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import choices, names, steps, symptoms
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import hold, options
+from nanny_ops.control.patching.downgrade import offer, recent_updates
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.settings import Settings
+from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.downgrade import SAVED_FOR
+from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
+from nanny_ops.protocol.probe import STATELESS
+from nanny_ops.protocol.text.plural import counted
+
+#: The updates that one search tries; each costs a snapshot, and two restarts of the services that use it.
+MAX_TRIES = 8
+
+
+@dataclass(frozen=True)
+class Prepared:
+    """A downgrade that is planned, and not yet stored."""
+
+    spec: DowngradeSpec
+    progress: Progress
+
+
+def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, now: datetime) -> DowngradePlan:
+    """Return what a request would do; a viewer may ask. Raises NotFound, Conflict, ValidationFailed."""
+    if (agent := agent_store.get(tx, request.agent_id, person.teams)) is None:
+        raise NotFound(f"There is no agent '{request.agent_id}'.")
+    machine = Machine.read(tx, agent, request.vmid)
+    updates = choices.of(tx, machine, now, allow_vendor=request.allow_vendor)
+    listed = DowngradePlan(name=machine.name, updates=updates, symptoms=list(symptoms.known(tx, machine).values()))
+    if not (request.packages or request.search):
+        return replace(listed, notes=_next_steps(machine, listed))
+    try:
+        found = prepare(tx, machine, request, settings, now)
+    except (Conflict, NoScriptForTarget) as error:
+        return replace(listed, refusal=error.message)
+    return replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings, notes=_effects(found))
+
+
+def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Settings, now: datetime) -> Prepared:
+    """Plan a downgrade. Raises Conflict, ValidationFailed, NoScriptForTarget."""
+    _validate(request)
+    _require_free(tx, machine)
+    updates = choices.of(tx, machine, now, allow_vendor=request.allow_vendor)
+    if request.packages:
+        sources = {one.source for one in names.resolve(tx, machine, request, now)}
+        updates = [one for one in updates if one.source in sources]
+    progress = Progress(symptoms=symptoms.keys(tx, machine, request))
+    if request.search:
+        progress = _resumed(tx, machine, request, progress)
+        updates = _to_try(tx, machine, updates, progress, now)
+    progress.waiting = list(dict.fromkeys(one.source for one in updates))
+    terms = options.with_defaults(steps.options_for(tx, machine, request, [*updates, *progress.on_trial]), settings)
+    spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
+    drafts = steps.Drafts(tx, machine, spec, "", now)
+    warnings = [text for one in updates if (text := one.reopens())]
+    if updates:
+        warnings += drafts.downgrade(updates).spec.warnings
+    if progress.symptoms:
+        drafts.check(progress.symptoms)  # refuses an invalid probe before anything is changed
+    return Prepared(replace(spec, warnings=warnings), progress)
+
+
+def _validate(request: DowngradeRequest) -> None:
+    if not (request.packages or request.search):
+        message = "packages: name a package, or set search; POST /api/downgrades/plan lists the recent updates."
+        raise ValidationFailed(message, field="packages")
+    for entry in request.packages:
+        if not entry.isprintable() or " " in entry or entry.strip("=") != entry:
+            raise ValidationFailed(f"packages: {entry!r} is neither NAME nor NAME=VERSION.", field="packages")
+    if request.search and request.allow_vendor:
+        message = "allow_vendor: a search tries no vendor's release; downgrade that by its name, without a search."
+        raise ValidationFailed(message, field="allow_vendor")
+    if any(probe.kind not in STATELESS for probe in request.probes):
+        raise ValidationFailed("probes: use the kinds unit, tcp, http and load, which change nothing.", field="probes")
+
+
+def _require_free(tx: Tx, machine: Machine) -> None:
+    if refusal := patch_downgrade.refusal_by(machine.agent):
+        raise Conflict(refusal)
+    for other in order_store.open_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND):
+        if other.request_as(DowngradeSpec).place == machine.place:
+            advice = f"Wait for it, or run 'nanny-ops order cancel {other.id}'."
+            raise Conflict(f"Another downgrade of {machine.name} has not ended. {advice}", order_id=other.id)
+
+
+def _resumed(tx: Tx, machine: Machine, request: DowngradeRequest, new: Progress) -> Progress:
+    """Return the start of a search, which goes on from the last one if that has left the same symptoms."""
+    last = order_store.find(tx, recent_updates.record_of(machine.status).search_id)
+    if last is None or last.request_as(DowngradeSpec).probes != request.probes:
+        return new
+    old = last.result_as(Progress)
+    if not set(new.symptoms) <= set(old.symptoms):
+        return new
+    on_trial = [one for one in old.on_trial if one in machine.downgraded]
+    if on_trial:
+        new = replace(new, on_trial=on_trial, changed_at=old.changed_at)
+    if request.packages:  # a named update is tried again
+        return new
+    newer = {one.source for one in machine.updates if _is_installed_after(tx, one.patch_id, last.updated_at)}
+    cleared, skipped = ([name for name in part if name not in newer] for part in (old.cleared, old.skipped))
+    return replace(new, cleared=cleared, skipped=skipped)
+
+
+def _is_installed_after(tx: Tx, patch_id: str, at: datetime) -> bool:
+    patch = order_store.find(tx, patch_id)
+    return patch is not None and patch.created_at >= at
+
+
+def _to_try(
+    tx: Tx, machine: Machine, updates: Sequence[DowngradeChoice], progress: Progress, now: datetime
+) -> list[DowngradeChoice]:
+    """Return the updates for a search, but none that a user's hold would keep from coming back. Raises Conflict."""
+    listing = f"'{offer.command(machine.named)}' lists the updates"
+    if not progress.symptoms:
+        raise Conflict(
+            f"No check sees a fault on {machine.name}, so a search could not tell its end. "
+            f"Give a check that shows it with --probe (probes), or name the package; {listing}.",
+            refusal="no_symptom",
+        )
+    key = (machine.agent.id, machine.target.name)
+    held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
+    found = [one for one in updates if not one.refusal and one.source not in (*progress.cleared, *progress.skipped)]
+    found = [one for one in found if not any(first_match(package.name, held) for package in one.packages)]
+    if not (found or progress.on_trial):
+        other = f"'nanny-ops investigate {machine.named}' looks for another cause"
+        raise Conflict(f"No update of {machine.name} is left that a search can try. {listing}, and {other}.")
+    return found[:MAX_TRIES]
+
+
+def _effects(found: Prepared) -> list[str]:
+    spec, waiting = found.spec, found.progress.waiting
+    held = "A downgraded version is held back until there is a newer one."
+    if spec.search:
+        return [
+            f"The search downgrades up to {counted(len(waiting), 'update')}, one at a time, until the symptom ends.",
+            "Each one that does not help is installed again. Both steps restart the services that use it.",
+            f"Nothing is rolled back, so all data stays. {held}",
+        ]
+    if not waiting:
+        return ["None of these updates is installed, so nothing is changed."]
+    if spec.options.protect == "none":
+        way_back = "A host has no snapshot, so it is not rolled back if it gets worse."
+    elif spec.options.rollback == "never":
+        way_back = "As in its patch, the guest is not rolled back if it gets worse."
+    else:
+        way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
+    return ["Data and all other updates stay. The services that use these packages are restarted.", way_back, held]
+
+
+def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
+    notes = []
+    for update in machine.downgraded:
+        again = offer.reinstall_command(machine.named, [update])
+        notes.append(f"{update.source} is downgraded; '{again}' installs its update again.")
+    if refusal := patch_downgrade.refusal_by(machine.agent):
+        return [*notes, refusal]
+    if not listed.updates:
+        rule = f"A careful patch saves the packages of dpkg that it replaces, for {SAVED_FOR.days} days."
+        instead = "Otherwise install an older version by hand, or go back to a snapshot or backup."
+        return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
+    if listed.symptoms:
+        return [*notes, f"To find the update that causes this, run '{offer.command(machine.named, '--search')}'."]
+    return [*notes, "No check sees a fault. Choose an update that the failing service uses."]

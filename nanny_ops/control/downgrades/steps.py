@@ -1,0 +1,113 @@
+"""The drafts of the orders that a downgrade places. Each is an ordinary patch order, and passes the gate."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import symptoms
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import DowngradeSpec
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
+from nanny_ops.protocol.downgrade_run import DowngradeRequest
+from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch import Mode, PatchRequest
+from nanny_ops.protocol.patch_order import PatchOptions, VersionLimit
+from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.text.clock import stamp
+
+#: How long a step waits for its agent: the admin has agreed to restarts now, and not to some tomorrow.
+LIFETIME = timedelta(hours=1)
+
+
+def options_for(tx: Tx, machine: Machine, request: DowngradeRequest, updates: Sequence[RecentUpdate]) -> PatchOptions:
+    """Return the careful options, with the admin's own choices in the patch that has installed the newest update.
+
+    Its hooks are left out: one that expects a working service would keep the repair from a broken guest.
+    """
+    newest = max(updates, key=lambda one: one.installed_at, default=None)
+    patch = order_store.get(tx, newest.patch_id, "patch", [machine.agent.team_id]) if newest else None
+    own = patch.request_as(PatchOptions) if patch else PatchOptions(backup_storage=ANY_STORAGE)
+    found = PatchOptions(
+        rollback=own.rollback,
+        undo_losses=True,
+        probes=own.probes or [Probe(kind="services")],
+        restart_services=True,
+        restart_except=own.restart_except,
+    )
+    if machine.target.vmid is None:
+        return found
+    protect = "prefer-snapshot" if own.protect == "none" else own.protect
+    found = replace(found, protect=protect, backup_storage=own.backup_storage)
+    if request.allow_vendor and protect != "require-snapshot":
+        return replace(found, backup_storage=own.backup_storage or ANY_STORAGE, backup_max_age_hours=0)
+    return found
+
+
+@dataclass(frozen=True)
+class Drafts:
+    """Makes the drafts for one target. Each method raises as ``order_service.draft`` does."""
+
+    tx: Tx
+    machine: Machine
+    spec: DowngradeSpec
+    author: str
+    now: datetime
+
+    def downgrade(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
+        """Return the patch that takes updates back."""
+        agent, options = self.machine.agent, self.spec.options
+        if refusal := patch_downgrade.refusal_by(agent):
+            raise Conflict(refusal)
+        policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
+        if self.spec.search:  # it undoes a harmful try by installing the update again, which discards no data
+            options = replace(options, rollback="never")
+        order = self._draft(self._request("apply", options))
+        wanted = Downgrade(
+            packages=list(dict.fromkeys(one.source for one in updates)),
+            patch_ids=sorted({one.patch_id for one in updates}),
+            allow_vendor=self.spec.allow_vendor,
+        )
+        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken))
+
+    def reinstall(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
+        """Return the patch that installs exactly these versions again, which the target has run until minutes ago."""
+        packages = [one for update in updates for one in update.packages]
+        names = [one.name for one in packages]
+        order = self._draft(replace(self._request("apply", self.spec.options), only=names, include_held=names))
+        limit = VersionLimit(versions=[f"{one.name}={one.version}" for one in packages])
+        spec = replace(order.request_as(PatchSpec), limit=limit, restart_also=self._broken, protect="none")
+        return order.with_request(spec)
+
+    def check(self, wanted: Collection[str]) -> StoredOrder:
+        """Return the dry run that looks for some symptoms."""
+        order = self._draft(self._request("dry-run", PatchOptions(probes=self.spec.probes)))
+        return order.with_request(symptoms.as_check(self.tx, self.machine, order.request_as(PatchSpec), wanted))
+
+    @property
+    def _broken(self) -> list[str]:
+        return failure_history.of(self.machine.status).units if symptoms.needs_repair(self.machine) else []
+
+    def _request(self, mode: Mode, options: PatchOptions) -> PatchRequest:
+        return PatchRequest(
+            agent_id=self.machine.agent.id,
+            vmid=self.spec.vmid,
+            mode=mode,
+            expires_at=stamp(self.now + LIFETIME),
+            ignore_exclusion=self.spec.ignore_exclusion,
+            **vars(options),
+        )
+
+    def _draft(self, request: PatchRequest) -> StoredOrder:
+        agent = self.machine.agent
+        person = Person(self.author, "", "", is_admin=False, roles={agent.team_id: "operator"})
+        return order_service.draft(self.tx, person, "patch", agent, request, self.now)

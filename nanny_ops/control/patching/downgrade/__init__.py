@@ -1,0 +1,1 @@
+"""What patches and stories need to know of downgrades; ``control/downgrades`` orders them."""

@@ -1,0 +1,45 @@
+"""Where a patch order that downgrades packages differs from other patches."""
+
+from dataclasses import dataclass
+
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.agents.feature import DOWNGRADE
+from nanny_ops.protocol.agents.policy import refuses_downgrade
+from nanny_ops.protocol.downgrade import Downgrade
+
+#: The kind of the parent order that places a downgrade, its check, and the steps of a search.
+PARENT_KIND = "downgrade"
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Spec:
+    downgrade: Downgrade | None = None
+
+
+def is_downgrade(order: StoredOrder) -> bool:
+    """Return whether an order is a patch that takes updates back."""
+    return order.kind == "patch" and order.request_as(_Spec).downgrade is not None
+
+
+def is_step(order: StoredOrder) -> bool:
+    """Return whether an order was placed for an admin's downgrade or search."""
+    return (order.parent_id or "").startswith(f"{PARENT_KIND}-")
+
+
+def refusal_by(agent: Agent) -> str:
+    """Return why an agent gets no downgrade; one that does not know the field would install all updates instead."""
+    if DOWNGRADE in agent.features:
+        return ""
+    return (
+        f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) saves no packages, and cannot "
+        "downgrade. Update it for the next patch. For now, install the older version by hand, or go back to a snapshot."
+    )
+
+
+def is_allowed(tx: Tx, agent: Agent, target: str) -> bool:
+    """Return whether an agent would downgrade a target, which is ``host`` or a VMID, as far as that is known."""
+    policy = policies.get_policy(tx, agent)
+    return not refusal_by(agent) and not (policy and refuses_downgrade(policy, target))

@@ -1,0 +1,111 @@
+"""The recent updates of a target as its node has last reported them, and those that were downgraded.
+
+The list can be long, and overviews read every patch status. So the status only names the reports that have it.
+"""
+
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+
+import msgspec
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import installed as fleet_installed
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.control.fleet.store.package_set_store import PackageSet
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.patch_report import PatchReport, restored
+
+#: The key in the body of a patch status.
+KEY = "downgrades"
+
+
+@dataclass(frozen=True)
+class Downgraded:
+    """An update whose previous versions are installed again."""
+
+    update: RecentUpdate
+    at: datetime
+
+
+@dataclass(frozen=True, kw_only=True)
+class DowngradeRecord:
+    """What a patch status keeps about downgrades."""
+
+    #: The last order that has listed recent updates, and the last such patch; retention deletes checks earlier.
+    listed_by: str = ""
+    patch_id: str = ""
+    downgraded: list[Downgraded] = field(default_factory=list)
+    #: The last search, with which the next one goes on.
+    search_id: str = ""
+
+
+def record_of(status: Upkeep | None) -> DowngradeRecord:
+    """Return the record in a patch status; an empty one if it has none."""
+    return msgspec.convert((status and status.body.get(KEY)) or {}, DowngradeRecord)
+
+
+def of(tx: Tx, status: Upkeep | None) -> list[RecentUpdate]:
+    """Return the recent updates of a target, without those that a rollback has undone since they were listed."""
+    record, undone = record_of(status), set(failure_history.of(status).undone)
+    for order_id in filter(None, (record.listed_by, record.patch_id)):
+        if (body := patch_store.report_of(tx, order_id)) is not None:
+            return [one for one in restored(body).recent_updates or () if undone.isdisjoint(versions_of(one))]
+    return []
+
+
+def versions_of(update: RecentUpdate) -> list[Version]:
+    """Return the versions that an update has installed."""
+    return [(one.name, one.version) for one in update.packages]
+
+
+def inventory(tx: Tx, status: Upkeep | None) -> PackageSet | None:
+    """Return the installed packages of a target; None if they are unknown."""
+    found = fleet_installed.of(status)
+    return package_set_store.get(tx, found.set_id) if found else None
+
+
+def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Store what a result says, after its installed packages were stored."""
+    if report is None or report.rolled_back or (report.recent_updates is None and not report.downgraded):
+        return
+    if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is None:
+        return
+    record = record_of(status)
+    if report.recent_updates:
+        patch_id = order.id if order.spec.mode == "apply" else record.patch_id
+        record = replace(record, listed_by=order.id, patch_id=patch_id)
+    elif report.recent_updates is not None:
+        record = replace(record, listed_by="", patch_id="")
+    again = {one.source for one in report.downgraded}
+    earlier = [one for one in _still_downgraded(tx, status, record) if one.update.source not in again]
+    _put(tx, status, replace(record, downgraded=[*earlier, *(Downgraded(one, now) for one in report.downgraded)]))
+
+
+def remember_search(tx: Tx, place: Place, order_id: str) -> None:
+    """Store the last search of a target."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        _put(tx, status, replace(record_of(status), search_id=order_id))
+
+
+def _still_downgraded(tx: Tx, status: Upkeep, record: DowngradeRecord) -> list[Downgraded]:
+    if not record.downgraded or (found := inventory(tx, status)) is None:
+        return record.downgraded
+    present = {(one.name, one.version) for one in found.packages}
+    return [
+        one
+        for one in record.downgraded
+        if any((bare_name(package.name), package.old_version) in present for package in one.update.packages)
+    ]
+
+
+def _put(tx: Tx, status: Upkeep, record: DowngradeRecord) -> None:
+    if record != record_of(status):
+        patch_status_store.put(tx, replace(status, body={**status.body, KEY: msgspec.to_builtins(record)}))

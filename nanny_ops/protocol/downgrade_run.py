@@ -1,0 +1,109 @@
+"""What an admin asks of the control plane for a downgrade, and its answers. ``downgrade.py`` has the node's part."""
+
+from dataclasses import dataclass, field
+from typing import Annotated, ClassVar, Literal
+
+from annotated_types import MaxLen
+
+from nanny_ops.protocol.answer import BUILT_ON_USE
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.patch import Identifier, PackageNames
+from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.text.plural import first_of
+
+#: ``unknown``: no check has shown either, as when no client has come since, or no check can see the fault.
+SymptomState = Literal["ended", "stays", "unknown"]
+#: The CVEs of an update that a sentence names.
+NAMED_CVES = 10
+
+
+@dataclass(frozen=True, kw_only=True)
+class DowngradeRequest:
+    """A request to take recent updates of a guest back, or without ``vmid`` those of the agent's host."""
+
+    agent_id: Identifier
+    vmid: Annotated[str, MaxLen(64)] | int = ""
+    #: Binary or source packages. ``name=version`` means only that version, so that a repeat spares a corrected one.
+    packages: PackageNames = field(default_factory=list)
+    #: Try the named updates or else all, one at a time, and install each again whose downgrade does not help.
+    search: bool = False
+    #: Also take back a vendor's release, after a new snapshot or backup.
+    allow_vendor: bool = False
+    #: Checks that show the fault, of the kinds unit, tcp, http and load.
+    probes: Annotated[list[Probe], MaxLen(16)] = field(default_factory=list)
+    #: Change a guest although an admin has excluded it.
+    ignore_exclusion: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class DowngradeChoice(RecentUpdate):
+    """A recent update, with the reasons for and against its downgrade."""
+
+    #: The services and jobs that use it.
+    services: list[str] = field(default_factory=list)
+    is_suspect: bool = False
+    #: Whether it is a security fix; null if neither its repository nor an advisory says.
+    security: bool | None = None
+    #: The CVEs that its downgrade reopens, the exploited ones first; empty without advisories.
+    cves: list[str] = field(default_factory=list)
+    exploited: list[str] = field(default_factory=list)
+    #: Why it cannot be downgraded, as a code and as sentences with what to do instead; empty if it can.
+    refusal_code: str = ""
+    refusal: str = ""
+
+    def reopens(self) -> str:
+        """Return a sentence on the security fixes that its downgrade removes; empty if it is known to remove none."""
+        if self.cves:
+            named = [f"{cve} (exploited)" if cve in self.exploited else cve for cve in self.cves]
+            return f"The downgrade of {self.source} reopens {first_of(named, NAMED_CVES)}."
+        if self.security is None:
+            return f"The downgrade of {self.source} may remove a security fix; its repository does not say."
+        return f"The downgrade of {self.source} removes a security fix." if self.security else ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DowngradePlan:
+    """What a request would do. One without packages and without a search only lists the updates."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
+
+    #: The name of the guest or host.
+    name: str
+    #: Its recent updates, the likeliest cause first; and the sources that the request would downgrade, or try in turn.
+    updates: list[DowngradeChoice]
+    chosen: list[str] = field(default_factory=list)
+    #: The faults that checks have found on it, as sentences.
+    symptoms: list[str] = field(default_factory=list)
+    #: The security fixes that the request removes, and then what else speaks against it.
+    warnings: list[str] = field(default_factory=list)
+    #: What the request does; for a mere list, what can be done next.
+    notes: list[str] = field(default_factory=list)
+    #: Why the request would be refused, and what to do instead; empty if it would not.
+    refusal: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class DowngradeRun:
+    """A downgrade or a search, with its result so far. ``/api/orders`` follows and cancels it."""
+
+    __pydantic_config__: ClassVar[dict[str, bool]] = BUILT_ON_USE
+
+    id: str
+    name: str
+    status: str
+    #: That of a patch that has failed; ``unhealthy`` if the symptom stays, ``unknown`` if a search could not tell.
+    outcome: str | None
+    #: Its present step, and at its end the result with the next step.
+    reason: str
+    #: Whether one of its patches has changed the target, or may have.
+    changed: bool
+    symptom: SymptomState
+    #: The updates that it has left downgraded, and the sources that a search has cleared.
+    downgraded: list[RecentUpdate]
+    cleared: list[str]
+    #: As in its plan.
+    warnings: list[str]
+    #: The ids of its patches and checks, the oldest first.
+    orders: list[str]
+    created_at: str
+    finished_at: str | None
