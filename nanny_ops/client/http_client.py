@@ -22,6 +22,7 @@ from nanny_ops.client.authority import context
 from nanny_ops.client.call import PAGE
 from nanny_ops.client.connection_error import diagnosis, misunderstood
 from nanny_ops.client.cve import CveCalls
+from nanny_ops.client.downgrade import DowngradeCalls
 from nanny_ops.client.enrollment import EnrollmentCalls
 from nanny_ops.client.finding import FindingCalls
 from nanny_ops.client.fleet import FleetCalls
@@ -83,6 +84,7 @@ class Client(
     PlaybookCalls,
     RebootCalls,
     ReleaseUpgradeCalls,
+    DowngradeCalls,
     ReportCalls,
     RolloutCalls,
     RunCalls,

@@ -48,6 +48,8 @@ from nanny_ops.control.documents.api import corpus as corpus_api
 from nanny_ops.control.documents.api import generation as generation_api
 from nanny_ops.control.documents.api import reference as reference_api
 from nanny_ops.control.documents.api import synthetic as synthetic_api
+from nanny_ops.control.downgrades import api as downgrade_api
+from nanny_ops.control.downgrades import pages as downgrade_pages
 from nanny_ops.control.findings import api as finding_api
 from nanny_ops.control.findings import pages as finding_pages
 from nanny_ops.control.fleet.api import exposition as exposition_api
@@ -144,6 +146,7 @@ ROUTERS = (
     script_api.router,
     signature_api.router,
     reboot_api.router,
+    downgrade_api.router,
     release_upgrade_api.router,
     release_upgrade_api.checks,
     maintenance_api.router,
@@ -227,6 +230,7 @@ ROUTERS = (
     package_pages.router,
     advisory_pages.router,
     snapshot_pages.router,
+    downgrade_pages.router,
     release_upgrade_pages.router,
     playbook_pages.router,
     rollout_pages.router,

@@ -250,7 +250,7 @@ GOOD = frozenset({Outcome.OK, Outcome.NOTHING_TO_DO})
 
 #: Kinds of orders that agents run, and all kinds: the control plane runs the others itself.
 Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart", "drain", "rollback", "readiness"]
-AnyKind = Literal[Kind, "generation", "synthetic", "maintenance", "rollout", "playbook", "run"]
+AnyKind = Literal[Kind, "generation", "synthetic", "maintenance", "rollout", "playbook", "run", "downgrade"]
 #: Kinds of operations that lock their target while they run.
 EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain", "rollback", "readiness"})
 #: A random ID that an agent creates before it starts an order and repeats with each attempt.

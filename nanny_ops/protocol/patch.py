@@ -239,7 +239,9 @@ class PatchOperation(PatchOptions):
     cves: list[str] = field(default_factory=list)
     #: Set if it upgrades its guest to the next release.
     release_upgrade: ReleaseUpgrade | None = None
-    #: Set while that upgrade has failed, and waits for a person to continue it or to roll it back.
+    #: Set if it takes updates back.
+    downgrade: Downgrade | None = None
+    #: Set while an upgrade has failed, and waits for a person to continue it or to roll it back.
     repair_wait: RepairWait | None = None
     #: ID of the dry run whose packages it upgrades, else empty.
     as_shown: str = ""

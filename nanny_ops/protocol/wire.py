@@ -27,6 +27,7 @@ from nanny_ops.protocol.agents.recovery import KnownOrders, LostOrders, Recovere
 from nanny_ops.protocol.cve import AdvisoryFeed, Cve, CveAcceptance, CveAcceptanceRequest, CveFinding, CveTarget
 from nanny_ops.protocol.documents import corpus, generation, reference, synthetic
 from nanny_ops.protocol.documents.chat import ChatEvent, ChatReceipt, ChatRequest, ChatSession
+from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, DowngradeRun
 from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion
 from nanny_ops.protocol.installed import InstalledSearch
@@ -146,6 +147,9 @@ REQUESTS = (
     RebootRequest,
     ReadinessRequest,
     ReleaseUpgradeRequest,
+    DowngradeRequest,
+    DowngradePlan,
+    DowngradeRun,
     MaintenanceRequest,
     UpdateRequest,
     PruneRequest,

@@ -20,7 +20,7 @@ from nanny_ops.protocol.operation import Kind
 from nanny_ops.protocol.order import Order
 
 #: Kinds of orders that concern machines.
-KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance")
+KINDS = (*get_args(Kind), "playbook", "rollout", "maintenance", "downgrade")
 
 _READINESS = {"blocked": "not ready", "attention": "needs attention"}
 

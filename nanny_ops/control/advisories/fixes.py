@@ -1,12 +1,16 @@
 """For patching: the packages that close the CVEs of a target, computed from its packages as they are stored now."""
 
+import re
+from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import NamedTuple
 
 from nanny_ops.control.advisories import matching, target
 from nanny_ops.control.advisories.store import exposure_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store import package_set_store, patch_status_store
+from nanny_ops.protocol.installed import InstalledPackage
 
 
 class Fix(NamedTuple):
@@ -34,6 +38,28 @@ def of_target(tx: Tx, place: tuple[str, str]) -> list[Fix] | None:
         if one.state in {"fix_available", "needs_subscription"}
         for name in one.binaries
     ]
+
+
+def reopened(tx: Tx, place: tuple[str, str], older: Mapping[str, str]) -> list[matching.Finding]:
+    """Return the vulnerabilities that older versions of some packages of dpkg would add; none without advisories."""
+    knowledge = matching.knowledge_of(tx)
+    installed = target.installed_on(patch_status_store.find(tx, *place)) if knowledge.releases and older else None
+    if installed is None or (match := knowledge.match(tx, installed)) is None:
+        return []
+    if (present := package_set_store.get(tx, installed.set_id)) is None:
+        return []
+    packages = [_in_version(one, older[one.name]) if one.name in older else one for one in present.packages]
+    known = match.findings()
+    found = knowledge.match_set(tx, installed, replace(present, packages=tuple(packages))).findings()
+    return [finding for key, finding in found.items() if key not in known]
+
+
+def _in_version(package: InstalledPackage, version: str) -> InstalledPackage:
+    """Derive the source's version, which lacks the suffix of a rebuild and any prefix of the binary package."""
+    present, wanted = (re.sub(r"\+b[0-9]+$", "", one) for one in (package.version, version))
+    return package._replace(
+        version=version, source_version=wanted.removeprefix(present.removesuffix(package.source_version))
+    )
 
 
 def doubt(tx: Tx, place: tuple[str, str], cve: str, now: datetime) -> str:

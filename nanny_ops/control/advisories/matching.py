@@ -105,11 +105,15 @@ class Knowledge:
         if key not in known:
             if (package_set := package_set_store.get(tx, installed.set_id)) is None:
                 return None
-            components, not_covered, unoffered = component.sort(package_set.system, package_set.packages, installed)
-            verdicts = self._judge(tx, release, components)
-            unfixed = sorted({verdict.component.name for verdict in verdicts if verdict.unfixed})
-            known[key] = Match(verdicts, not_covered, " ".join(unfixed), unoffered)
+            known[key] = self.match_set(tx, installed, package_set)
         return known[key]
+
+    def match_set(self, tx: Tx, installed: Installed, package_set: package_set_store.PackageSet) -> Match:
+        """Return the vulnerabilities that a target of a known release would have with these packages."""
+        components, not_covered, unoffered = component.sort(package_set.system, package_set.packages, installed)
+        verdicts = self._judge(tx, release_of(installed), components)
+        unfixed = sorted({verdict.component.name for verdict in verdicts if verdict.unfixed})
+        return Match(verdicts, not_covered, " ".join(unfixed), unoffered)
 
     def unfixed(self, tx: Tx, release: str, names: Collection[str]) -> list[Finding]:
         """Return the vulnerabilities that ``Verdict.unfixed`` only names; all versions of a package have them."""

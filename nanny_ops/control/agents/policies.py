@@ -28,6 +28,7 @@ from nanny_ops.protocol.agents.policy import (
     how_to_allow_order,
     no_command_probes,
     no_own_scripts,
+    refuses_downgrade,
 )
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.release_upgrade import OPERATION
@@ -145,6 +146,15 @@ def require_rehearsals(tx: Tx, agent: Agent, now: datetime) -> None:
         query_service.record_forbidden(agent, reported.at)
         how = how_to_allow_feature("rehearsals")
         raise Conflict(f"The local policy of {agent.hostname} does not allow rehearsals. {how}")
+
+
+def require_downgrades(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
+    """Raise Conflict if the agent's recently reported policy does not allow downgrades of a target."""
+    reported = policy_store.get_last(tx, agent.id, (agent.team_id,))
+    if reported is None or reported.at < now - MAX_REPORT_AGE:
+        return
+    if refusal := refuses_downgrade(_restored(reported), _target(vmid), f"The local policy of {agent.hostname}"):
+        _refuse(agent, reported, f"{refusal} Ask the node's owner, or install the older version by hand.")
 
 
 def allows_rehearsals(tx: Tx, agent: Agent) -> bool:

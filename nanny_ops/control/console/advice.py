@@ -30,6 +30,7 @@ _OF_GUEST, _OF_ORDER, _OF_AGENT = "on the guest's page", "on the order's page", 
 GUEST_PLACES = {
     "accept-loss": "/console/guests/{}/patch?accept_loss=true",
     "actions": "/console/guests/{}",
+    "downgrade": "/console/guests/{}/downgrade",
     "exclusion": "/console/guests/{}?open=exclusion#exclusion",
     "history": "/console/guests/{}#history",
     "holds": "/console/guests/{}#holds",
@@ -64,6 +65,13 @@ COUNTERPARTS = (
     Counterpart("notification change {}(?: .+)?", "Edit…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification retry {}", "Send again…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification test {}", "Send a test…", "notifications/{}", "admin", "under Notifications"),
+    Counterpart(
+        r"patch downgrade (\d+|guest-[0-9a-f-]+)(?: [\w.+-]+)*",
+        "Downgrade…",
+        _GUEST + "downgrade",
+        "operator",
+        _OF_GUEST,
+    ),
     Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_ORDER),
     Counterpart(r"patch (\d+) --dry-run", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
     Counterpart("patch show {}", "The order", "orders/{}", place="under Orders"),
@@ -110,7 +118,7 @@ COUNTERPARTS = (
     Counterpart("window list", "Windows", "windows"),
 )
 #: Neither a placeholder such as GUEST, nor a subcommand of ``patch`` or ``reboot``.
-_ARGUMENT = r"(?!(?:[A-Z]+|run|list|show|log)(?: |$))([A-Za-z0-9][\w.-]{0,127})"
+_ARGUMENT = r"(?!(?:[A-Z]+|downgrade|run|list|show|log)(?: |$))([A-Za-z0-9][\w.-]{0,127})"
 _PATTERNS = [(re.compile(item.command.format(_ARGUMENT), re.ASCII), item) for item in COUNTERPARTS]
 _QUOTED = r"(?P<quote>['`])(?P<quoted>nanny-(?:ops|agent) [^'`\n]{1,300})(?P=quote)"
 #: After a colon, up to the next sentence. It takes what a shell's quotes enclose, so no argument passes for a command.

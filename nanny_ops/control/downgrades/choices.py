@@ -9,6 +9,7 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.patching.failure import failure_history, regressions
+from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol import downgrade
@@ -50,9 +51,9 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
 
 def _suspects(tx: Tx, machine: Machine) -> list[str]:
     search = failure_history.of(machine.status).search
-    symptoms = sorted((one.symptom for one in regressions.open_at(tx, machine.place)), key=lambda one: one.is_weak)
+    symptoms = [one.symptom for one in regressions.open_at(tx, machine.place)]
     of_the_night = [name for name, _ in (*search.blamed, *search.guessed)]
-    return [*of_the_night, *(one.name for symptom in symptoms for one in symptom.suspects)]
+    return [*of_the_night, *(one.name for symptom in symptoms for one in symptom.suspects if one.why != NEIGHBOUR)]
 
 
 def _users(tx: Tx, updates: Sequence[RecentUpdate]) -> defaultdict[str, Users]:

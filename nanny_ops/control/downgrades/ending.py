@@ -23,7 +23,9 @@ def summary(progress: Progress, result: str) -> str:
     """Return a result with the versions that the target has now."""
     lines = [result]
     if progress.downgraded:
-        older = join_names(f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1])
+        older = join_names(
+            f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1]
+        )
         lines = [f"Downgraded {older}.", result, "A downgraded update is held back until there is a newer version."]
     elif not progress.has_changed:
         lines.append("No package was changed.")

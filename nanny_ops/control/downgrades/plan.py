@@ -173,5 +173,5 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
         instead = "Otherwise install an older version by hand, or go back to a snapshot or backup."
         return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
     if listed.symptoms:
-        return [*notes, f"To find the update that causes this, run '{offer.command(machine.named, '--search')}'."]
+        return notes
     return [*notes, "No check sees a fault. Choose an update that the failing service uses."]

@@ -25,8 +25,8 @@ def known(tx: Tx, machine: Machine) -> dict[str, str]:
     if needs_repair(machine):
         told = story.at(tx, machine.agent.team_id, machine.place).story
         found[DAMAGE] = told.gist() if told else ""
-    symptoms = [one.symptom for one in regressions.open_at(tx, machine.place)]
-    return found | {one.key: one.text for one in symptoms if not one.is_weak}
+    symptoms = [one.symptom for one in regressions.open_at(tx, machine.place) if one.needs_attention]
+    return found | {one.key: one.text for one in symptoms}
 
 
 def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:
@@ -45,7 +45,8 @@ def as_check(tx: Tx, machine: Machine, spec: PatchSpec, wanted: Collection[str])
     spec = repair_check.with_probes(tx, failure_history.of(machine.status), spec, machine.agent)
     if set(wanted) <= {DAMAGE, PROBES}:
         return spec
-    return replace(spec, regression_check=RegressionOrder(alone=not (spec.probes or DAMAGE in wanted)))
+    check = spec.regression_check or RegressionOrder()
+    return replace(spec, regression_check=replace(check, alone=not (spec.probes or DAMAGE in wanted)))
 
 
 def read(

@@ -17,6 +17,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.failure import withholding
 from nanny_ops.control.patching.kind import PatchKind
 from nanny_ops.control.patching.spec import PatchSpec
@@ -65,7 +66,7 @@ class GatedPatchKind(PatchKind):
 
 def _asks_itself(order: StoredOrder) -> bool:
     """Return whether an order changes its target, and has no parent that asks the gate for it."""
-    return order.parent_id is None and order.spec.mode == "apply"
+    return (order.parent_id is None or patch_downgrade.is_step(order)) and order.spec.mode == "apply"
 
 
 def _warned(order: StoredOrder, gate: PatchGate, machine: Candidate, now: datetime) -> StoredOrder:

@@ -8,7 +8,7 @@ from nanny_ops.control.guests.store import record_store
 from nanny_ops.protocol.logic import target_key
 
 #: A name that neither a shell nor the CLI takes for something else, such as the verb of ``patch list``.
-_USABLE = re.compile(r"(?!(?:batch|cancel|list|log|now|release|run|show|watch)$)[A-Za-z][A-Za-z0-9.-]*")
+_USABLE = re.compile(r"(?!(?:batch|cancel|downgrade|list|log|now|release|run|show|watch)$)[A-Za-z][A-Za-z0-9.-]*")
 
 
 def in_command(tx: Tx, team_id: str, scope: str, target: str) -> str:

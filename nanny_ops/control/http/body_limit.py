@@ -72,6 +72,8 @@ LIMITS: dict[str, BodyLimit | None] = {
     "/api/playbook-runs": ORDER,
     "/api/playbook-runs/scope": ORDER,
     "/api/release-upgrades": PATCH,
+    "/api/downgrades": PATCH,
+    "/api/downgrades/plan": PATCH,
     "/api/releases": None,
     "/api/rollouts": ORDER,
     "/api/rollouts/plan": ORDER,

@@ -4,6 +4,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
@@ -28,6 +29,8 @@ def parent_of(tx: Tx, order: StoredOrder) -> StoredOrder | None:
 
 def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order has ended so that its parent repeats or checks it, and then tells the result."""
+    if patch_downgrade.is_step(order):
+        return True
     parent = parent_of(tx, order)
     if parent is not None and parent.kind == "maintenance":
         return _is_repeated(order)

@@ -6,6 +6,7 @@ from nanny_ops.protocol.order import Order
 #: Kinds of orders and modes of patches whose own word is no good label.
 ORDER_LABELS = {
     "dry-run": "Dry run",
+    "downgrade": "Downgrade request",
     "update": "Agent update",
     "prune": "Snapshot removal",
     "restart": "Service restart",
@@ -26,6 +27,8 @@ def order_label(order: Order) -> str:
         return _DRAIN_LABELS[order.spec["action"]]
     if order.spec.get("release_upgrade"):
         return "Release upgrade"
+    if order.spec.get("downgrade"):
+        return "Downgrade"
     if order.kind == "rollout" and order.spec.get("by_hand"):
         return "Patch request"
     key = order.spec.get("mode", "") if order.kind == "patch" else order.kind

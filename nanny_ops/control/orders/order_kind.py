@@ -256,6 +256,7 @@ ADDRESS_FIELDS = frozenset({"agent_id", "vmid", "script_id", "expires_at"})
 NAMES: tuple[AnyKind, ...] = get_args(AnyKind)
 #: The module below ``nanny_ops.control`` that has the ``KIND`` of each name.
 MODULES = {
+    "downgrade": "downgrades.kind",
     "drain": "maintenance.drain",
     "generation": "documents.generation",
     "investigation": "investigations.kind",

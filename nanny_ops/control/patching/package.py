@@ -103,7 +103,7 @@ def remember(
 
 
 def remember_undone(tx: Tx, rollback: StoredOrder, changes: Sequence[PackageChange], now: datetime) -> None:
-    """Store the changes that an ordered rollback has undone as pending again, unless a newer version is pending."""
+    """Store the changes that a rollback or downgrade has undone as pending again, unless a newer version is."""
     package_store.adopt(tx, rollback.agent_id, rollback.target)
     pending = {row.name for row in package_store.pending_of(tx, rollback.agent_id, rollback.target)}
     newest = {change.name: change for change in changes if change.name not in pending}
@@ -283,4 +283,4 @@ def _row(
 def covers_all_packages(order: StoredOrder) -> bool:
     """Check whether the order covered all packages; if not, a missing package means nothing."""
     spec = order.request_as(PatchSpec)
-    return not (spec.only or spec.security_only)
+    return not (spec.only or spec.security_only or spec.downgrade)

@@ -7,7 +7,7 @@ from typing import Annotated, Literal, get_args
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_batch, patch_now, patch_run
+from nanny_ops.cli.operator.patching import patch_batch, patch_downgrade, patch_now, patch_run
 from nanny_ops.cli.operator.patching.patch_view import follow, kept, show_order
 from nanny_ops.cli.operator.support.choice import OrderOutcome, OrderStatus, choice
 from nanny_ops.cli.operator.support.command_group import Noun, with_default
@@ -27,6 +27,7 @@ app = Noun(
     cls=with_default("now"),
 )
 app.command("now")(patch_now.now)
+app.command("downgrade")(patch_downgrade.downgrade)
 app.command("run")(patch_run.run)
 app.add_typer(patch_batch.app, name="batch")
 COLUMNS: dict[str, Column] = {

@@ -87,6 +87,8 @@ def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
     print_lines(plan.notes)
     if first := next((one for one in plan.updates if not one.refusal), None):
         print_lines([f"To take one back: nanny-ops patch downgrade {shlex.join([*target, first.source])}"])
+        if plan.symptoms:
+            print_lines([f"To try them in turn: nanny-ops patch downgrade {shlex.join(target)} --search"])
 
 
 def _row(update: DowngradeChoice) -> dict[str, str]:

@@ -22,6 +22,7 @@ PAGES = {
     "rollout": "rollouts",
     "schedule": "schedules",
     "maintenance": "maintenances",
+    "downgrade": "downgrades",
 }
 TITLES = {
     "exception.added": "Package held",

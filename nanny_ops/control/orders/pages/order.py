@@ -33,6 +33,7 @@ router = make_router()
 PAGES = {
     "investigation": "investigations",
     "rollout": "rollouts",
+    "downgrade": "downgrades",
     "playbook": "playbook-runs",
     "maintenance": "maintenances",
 }

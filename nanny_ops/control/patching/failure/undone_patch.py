@@ -22,6 +22,7 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, package, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import first_match
@@ -34,6 +35,7 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.clock import EPOCH
 
 RECENT = timedelta(days=14)
@@ -78,6 +80,8 @@ def presumed(tx: Tx, place: Place, now: datetime) -> list[Version]:
 def after_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Compare what a check or a patch has stored about its target with the recent patches, and add it to those."""
     has_installed = order.spec.mode == "apply" and order.outcome in (Outcome.OK, Outcome.PARTIAL)
+    if patch_downgrade.is_downgrade(order):
+        return
     if patch_upgrade.is_upgrade(order):
         if has_installed:  # the new release has versions of its own
             _store(tx, order, [])
@@ -123,6 +127,22 @@ def after_rollback(tx: Tx, rollback: StoredOrder, snapshot_at: datetime, now: da
     _hold(tx, rollback, undone, now)
     if (status := _status(tx, rollback)) is not None and status.applications:
         patch_status_store.put(tx, application_status.after_rollback(status, undone))
+
+
+def after_downgrade(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Hold at once what a patch has downgraded on order. Its parent tells that, so it is no news to a later check."""
+    if report is None or report.rolled_back or not (report.downgraded and patch_downgrade.is_downgrade(order)):
+        return
+    changes = [
+        PackageChange(name=one.name, version=one.version, old_version=one.old_version, security=one.security)
+        for update in report.downgraded
+        for one in update.packages
+    ]
+    versions = _versions(changes)
+    patches = _recent(_status(tx, order), now)
+    _store(tx, order, [replace(patch, ignored=sorted({*patch.ignored, *versions})) for patch in patches])
+    package.remember_undone(tx, order, changes, now)
+    failure_history.record_undone(tx, order, versions, now)
 
 
 def _unnoticed(tx: Tx, status: Upkeep | None, patch: RecentPatch) -> list[PackageChange]:

@@ -146,6 +146,7 @@ TASKS = (
         _UNDO,
         {
             "take a guest back to before its patch": "snapshot rollback GUEST",
+            "take one update back, and keep the data": "patch downgrade GUEST",
             "see its snapshots": "snapshot list --guest GUEST",
         },
     ),

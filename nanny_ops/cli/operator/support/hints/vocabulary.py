@@ -87,6 +87,7 @@ OPTIONS = _table(
 COMMANDS = _table(
     {
         "rollback roll-back undo revert restore": "snapshot rollback",
+        "downgrade": "patch downgrade",
         "upgrade install apply": "patch",
         "diagnose debug": "investigate",
         "list ls ps": "guest list",

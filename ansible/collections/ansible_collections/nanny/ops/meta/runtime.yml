@@ -15,6 +15,7 @@ action_groups:
     - agent
     - agent_info
     - cve_info
+    - downgrade
     - enrollment_token
     - enrollment_token_info
     - guest_exclusion

@@ -68,6 +68,8 @@ RELEASE_UPGRADE = (
     "timeout_seconds",
     "probes",
 )
+#: Fields of a downgrade, besides the agent and the guest.
+DOWNGRADE = ("packages", "search", "allow_vendor", "ignore_exclusion", "probes")
 #: Fields of an investigation, beside the agent and the guest.
 INVESTIGATION = ("issue", "priority", "timeout_seconds", "expires_at")
 #: Fields of an enrollment token, and of an API or agent token.
@@ -147,6 +149,11 @@ CALLS = {
     "patch stdout": _get("/api/patches/{operation_id}/stdout", "offset"),
     "patch stderr": _get("/api/patches/{operation_id}/stderr", "offset"),
     "place release upgrade": _post("/api/release-upgrades", *PLACE, *RELEASE_UPGRADE, reads=_PATCH),
+    "plan downgrade": _post(
+        "/api/downgrades/plan", *PLACE, *DOWNGRADE, reads=("updates", "chosen", "symptoms", "warnings", "refusal")
+    ),
+    "place downgrade": _post("/api/downgrades", *PLACE, *DOWNGRADE, reads=("id",)),
+    "downgrade": _get("/api/downgrades/{order_id}", reads=("status", "outcome", "reason", "changed", "downgraded")),
     "place order": _post("/api/orders", "kind", *PLACE, reads=("id",)),
     "order": _get("/api/orders/{order_id}", reads=("id", "status", "outcome", "reason", "result")),
     "place reboot": _post("/api/reboots", *PLACE, *REBOOT, reads=_REBOOT),

@@ -1,0 +1,3 @@
+---
+minor_changes:
+  - downgrade - new module that takes a recent update back and keeps the data, or searches for the harmful one.
