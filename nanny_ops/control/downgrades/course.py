@@ -18,6 +18,8 @@ from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import recent_updates
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -98,6 +100,7 @@ class _Course:
             self._reinstall()
         elif self._spec.search and patch.outcome in _DECLINED and verdict.changed is False:
             progress.skipped.append(source)
+            recent_updates.remember_try(self._tx, self._machine.place, source, self._now)
             self._try_next()
         else:
             self._fail(patch, "The downgrade")
@@ -113,6 +116,9 @@ class _Course:
         states = symptoms.read(self._tx, self._machine, check, progress.symptoms, progress.changed_at)
         progress.symptoms = [key for key, state in states.items() if state != "ended"]
         progress.symptom = "stays" if "stays" in states.values() else "unknown"
+        if states.get(symptoms.DAMAGE) == "ended" and progress.on_trial:
+            guilty, others = (recent_updates.versions_of(*part) for part in (progress.on_trial, self._machine.updates))
+            failure_history.blame_downgraded(self._tx, self._machine.place, guilty, others)
         if "ended" in states.values():
             progress.guilty, progress.on_trial = progress.downgraded, []
         has_looked = check.outcome in (*GOOD, Outcome.PARTIAL)
@@ -151,7 +157,9 @@ class _Course:
             self._fail(patch, f"Installing the update of {ending.sources(tried)} again")
             return
         done = progress.skipped if progress.is_worse else progress.cleared
-        done += dict.fromkeys(one.source for one in tried)
+        for source in dict.fromkeys(one.source for one in tried):
+            done.append(source)
+            recent_updates.remember_try(self._tx, self._machine.place, source, self._now)
         progress.symptom = "stays"
         self._try_next()
 

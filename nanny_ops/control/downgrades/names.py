@@ -27,7 +27,7 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
         if version and present and version not in present:
             continue
         meant = name if is_recent or present else _other_than_package(machine, name)
-        manager = installed.manager if installed and installed.manager not in ("", "apt") else "dpkg"
+        manager = installed.manager if installed and installed.manager else "apt"
         refusal = downgrade.refusal(meant, machine.updates, now, allow_vendor=request.allow_vendor, manager=manager)
         if refusal and refusal.code == "unknown" and not present:
             raise Conflict(_unknown(machine, name), package=name, refusal=refusal.code)

@@ -20,6 +20,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFa
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
 from nanny_ops.protocol.probe import STATELESS
+from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 
 #: The updates that one search tries; each costs a snapshot, and two restarts of the services that use it.
@@ -58,7 +59,8 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
     if request.packages:
         sources = {one.source for one in names.resolve(tx, machine, request, now)}
         updates = [one for one in updates if one.source in sources]
-    progress = Progress(symptoms=symptoms.keys(tx, machine, request))
+    changed_at = max((one.at for one in recent_updates.record_of(machine.status).downgraded), default=EPOCH)
+    progress = Progress(symptoms=symptoms.keys(tx, machine, request), changed_at=changed_at)
     if request.search:
         progress = _resumed(tx, machine, request, progress)
         updates = _to_try(tx, machine, updates, progress, now)
@@ -105,9 +107,7 @@ def _resumed(tx: Tx, machine: Machine, request: DowngradeRequest, new: Progress)
     old = last.result_as(Progress)
     if not set(new.symptoms) <= set(old.symptoms):
         return new
-    on_trial = [one for one in old.on_trial if one in machine.downgraded]
-    if on_trial:
-        new = replace(new, on_trial=on_trial, changed_at=old.changed_at)
+    new = replace(new, on_trial=[one for one in old.on_trial if one in machine.downgraded])
     if request.packages:  # a named update is tried again
         return new
     newer = {one.source for one in machine.updates if _is_installed_after(tx, one.patch_id, last.updated_at)}

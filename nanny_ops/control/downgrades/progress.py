@@ -41,7 +41,7 @@ class Progress:
     #: The keys of the symptoms that have not ended, and what the last check has said about them.
     symptoms: list[str] = field(default_factory=list)
     symptom: SymptomState = "unknown"
-    #: When the updates on trial were downgraded.
+    #: When the target has had its last downgrade.
     changed_at: datetime = EPOCH
     has_changed: bool = False
     needs_reboot: bool = False

@@ -7,13 +7,13 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.downgrade import offer
 from nanny_ops.control.patching.failure import condition, failure_history, regressions, repair_check, story
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.patch_report import PatchReport, restored
-from nanny_ops.protocol.regression import COUNTED, FAILS, Regression, RegressionOrder
-from nanny_ops.protocol.text.clock import EPOCH, parse_reported
+from nanny_ops.protocol.regression import Regression, RegressionOrder
 
 #: The keys of the damage that a patch has left, and of the request's own probes; a regression has a key of its own.
 DAMAGE, PROBES = "@damage", "@probes"
@@ -46,7 +46,10 @@ def as_check(tx: Tx, machine: Machine, spec: PatchSpec, wanted: Collection[str])
     if set(wanted) <= {DAMAGE, PROBES}:
         return spec
     check = spec.regression_check or RegressionOrder()
-    return replace(spec, regression_check=replace(check, alone=not (spec.probes or DAMAGE in wanted)))
+    if spec.probes or DAMAGE in wanted:
+        return replace(spec, regression_check=check)
+    alone = replace(spec, images=None, updaters=None, tries_health_check=False, reads_connections=False)
+    return replace(alone, regression_check=replace(check, alone=True))
 
 
 def read(
@@ -67,9 +70,7 @@ def read(
 def _of_regression(symptom: Regression, changed_at: datetime) -> SymptomState:
     if not symptom.is_open:
         return "ended"
-    # Failures in a log say nothing about the versions that were installed after them.
-    is_old = symptom.signal in COUNTED and (parse_reported(symptom.last_at) or EPOCH) < changed_at
-    return "stays" if symptom.state == FAILS and not is_old else "unknown"
+    return "stays" if offer.has_failed_since(symptom, changed_at) else "unknown"
 
 
 def _of_probes(report: PatchReport) -> SymptomState:

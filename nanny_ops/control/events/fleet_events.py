@@ -42,6 +42,7 @@ KINDS: dict[str, str] = {
     "storage.full": "a storage is at least 90 % full; used and total",
     "storage.relieved": "a storage that was full is below 85 %",
     "security.waiting": "checks have found new security fixes; their numbers, packages and targets",
+    "downgrade.ended": "a downgrade or its search has ended; the packages, and whether the symptom has ended",
     "updates.undone": "an admin has rolled back what a patch had installed; the versions, and whether they are held",
     "regression.found": "something fails after a patch that had passed; count, names, likely packages, and the story",
     "restart.needed": "a host or guest needs a restart after an update; reason, and the order that reported it",

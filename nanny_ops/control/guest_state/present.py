@@ -135,7 +135,7 @@ def _of_undone(undone: UndoneFixes) -> State:
         machine=machine,
         tone="warn",
         title=f"{machine.name}: {counted(len(versions), 'security fix')} held back",
-        lines=[wording.line(f"An admin has rolled back {held_versions.describe(versions)}.", wording.LONG_LINE)],
+        lines=[wording.line(held_versions.undone_by_admin(versions, undone.downgraded), wording.LONG_LINE)],
         advice=f"{RELEASE_FIXES} See 'nanny-ops hold list'.",
         path=HOLDS,
         at=undone.at,

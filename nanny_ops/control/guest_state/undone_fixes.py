@@ -1,4 +1,4 @@
-"""The security fixes that an admin's own rollback has undone, and that no patch installs until they are released."""
+"""The security fixes that an admin's rollback or downgrade has undone; no patch installs them unless released."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -20,6 +20,7 @@ class UndoneFixes:
     machine: Machine
     versions: list[Version]
     at: datetime
+    downgraded: list[Version]
 
 
 def find(tx: Tx, team_ids: Iterable[str], machines: Machines, holds: ChosenHolds) -> Iterator[UndoneFixes]:
@@ -35,4 +36,4 @@ def find(tx: Tx, team_ids: Iterable[str], machines: Machines, holds: ChosenHolds
             chosen = holds.by_id[machine.id].security if machine.id in holds.by_id else ()
             fixes = {(row.name, row.candidate) for row in pending.get(place, []) if row.security}
             if versions := [one for one in own.undone if one in fixes and one[0] not in chosen]:
-                yield UndoneFixes(machine, versions, own.undone_at)
+                yield UndoneFixes(machine, versions, own.undone_at, own.downgraded)

@@ -105,7 +105,7 @@ OMITTED = frozenset(
         "plan_hash",
         "by",
     }
-    | {"cause", "rule", "task", "node", "planned", "verdict", "verdict_counts", "about_name", "release"}
+    | {"cause", "rule", "task", "node", "planned", "verdict", "verdict_counts", "about_name", "release", "downgrade"}
 )
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 #: The pages of objects, by the first part of their names.
@@ -184,8 +184,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
         return _security(tx, team_id, detail, zone)
     if kind == OWN_PROBLEM:
         return _own_problems(detail)
-    if kind == "updates.undone":
-        return _undone(record)
+    if write := {"downgrade.ended": _downgrade, "updates.undone": _undone}.get(kind):
+        return write(record)
     if kind == news.KIND:
         return _regression(record, zone)
     if detail.get("by_hand"):
@@ -243,8 +243,9 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
         return f"cause found: {detail['cause']}", _diagnosis(tx, order_id)
     noun = "check" if detail.get("mode") == "dry-run" else NOUNS.get(kind, kind)
     noun = f"upgrade to Debian {detail['release']}" if detail.get("release") else noun
+    noun = "downgrade" if detail.get("downgrade") else noun
     happened, lines = f"{noun} {ENDINGS.get(outcome) or f'failed ({_words(outcome)})'}", []
-    is_patch = kind == "patch" and not detail.get("release")
+    is_patch = kind == "patch" and not (detail.get("release") or detail.get("downgrade"))
     step = rule.step_of(tx, record)
     if _is_rolled_back_next(tx, record):
         lines = [ROLLS_BACK]
@@ -333,6 +334,15 @@ def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | No
     return Text(
         f"Security updates are pending on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates"
     )
+
+
+def _downgrade(record: Record) -> Text:
+    detail = record["detail"]
+    done = f"{join_names(detail['packages'])} downgraded" if detail["packages"] else "nothing downgraded"
+    result = {"ended": "; the symptom has ended", "stays": "; the symptom stays"}.get(detail["symptom"], "")
+    if not result and detail["outcome"] not in GOOD:
+        result = f" ({_words(detail['outcome'])})"
+    return Text(f"{record['name']}: {done}{result}", [detail["reason"]], f"/console/downgrades/{record['id']}")
 
 
 def _undone(record: Record) -> Text:

@@ -48,6 +48,7 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.failure import left_broken, next_steps, withholding
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
@@ -95,10 +96,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     follows_guest = limited = True
 
     def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
-        """Add the release and the overrides of an upgrade."""
+        """Add the release and the overrides of an upgrade, or the packages of a downgrade."""
         action, detail = super().to_audit(order, verb)
         if verb == "create" and (upgrade := order.request_as(PatchSpec).release_upgrade):
             detail |= {"release": upgrade.to, "overrides": upgrade.overrides}
+        if verb == "create" and (downgrade := order.request_as(PatchSpec).downgrade):
+            detail |= {"downgrade": downgrade.packages}
         return action, detail
 
     def apply_settings(self, request: PatchRequest, settings: Settings) -> PatchRequest:
@@ -171,6 +174,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             clone_only=spec.clone_only,
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
+            downgrade=spec.downgrade,
             images=spec.images,
             updaters=spec.updaters,
             **spec.for_agent(),
@@ -226,9 +230,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return None if spec.protect == "none" or order.vmid is None else {spec.backup_storage} - {""}
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
-        """Store the holds that apply now. An upgrade may have followed its guest to an agent that cannot do it."""
+        """Store the holds that apply now. An order may have followed its guest to an agent that cannot do it."""
         agent = agent_store.find(tx, order.agent_id) if patch_upgrade.is_upgrade(order) else None
         if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
+            return order, refusal
+        agent = agent_store.find(tx, order.agent_id) if patch_downgrade.is_downgrade(order) else None
+        if agent is not None and (refusal := patch_downgrade.refusal_by(agent)):
             return order, refusal
         if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
             order = withholding.refresh(tx, order, now)
@@ -285,6 +292,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         result = order.result_as(PatchSummary)
         marks = {name: 1 for name, text in (("unprotected", result.unprotected), ("lost", result.lost)) if text}
         marks |= {"clone_only": 1} if order.request_as(PatchSpec).clone_only else {}
+        marks |= {"downgrade": 1} if patch_downgrade.is_downgrade(order) else {}
         upgrade = order.request_as(PatchSpec).release_upgrade
         return {"verdict": patch_verdict.of(order).level, **marks, **({"release": upgrade.to} if upgrade else {})}
 
@@ -329,6 +337,7 @@ def to_response(order: StoredOrder, packages: list[PackageChange] | None = None)
         as_shown=spec.as_shown,
         cves=spec.cves,
         release_upgrade=spec.release_upgrade,
+        downgrade=spec.downgrade,
         repair_wait=repair_wait.of(order),
         batch_id=order.placed_with,
         created_at=stamp(order.created_at),

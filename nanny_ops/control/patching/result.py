@@ -28,6 +28,8 @@ from nanny_ops.control.patching import (
 )
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching.downgrade import recent_updates
 from nanny_ops.control.patching.failure import failure_history, undone_patch
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
@@ -195,8 +197,8 @@ def ingest(
         kept["not_updated"] = failed
         reason = failed if outcome is Outcome.NOTHING_TO_DO else f"{failed} {reason}".strip()
     changes, found = _rated(tx, order, changes, found)
-    # The packages of a release that the guest did not get or keep are no updates of its present one.
-    is_void = patch_upgrade.is_upgrade(order) and outcome is not Outcome.OK
+    # The packages of a release that the guest did not get or keep are no updates, and nor are older versions.
+    is_void = (patch_upgrade.is_upgrade(order) or patch_downgrade.is_downgrade(order)) and outcome is not Outcome.OK
     is_void |= order.request_as(PatchSpec).is_only_regression_check
     found = found if is_void else offered.remember(tx, order, changes, found, now)
     reason = f"{reason} {offered.describe_limit(order, found)}".strip()
@@ -233,10 +235,12 @@ def _remember(
         return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
+    undone_patch.after_downgrade(tx, ended, report, now)
     snapshot_update.remember(tx, ended, metadata.report, now)
     has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
     is_complete = has_looked and changes is not None and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
+    recent_updates.remember(tx, ended, report, now)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
     undone_patch.after_result(tx, ended, now)

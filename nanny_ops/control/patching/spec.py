@@ -5,6 +5,7 @@ from typing import Any, Literal
 
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.dependency import ClientCheck
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch import DEFAULT_TIMEOUT, Mode, ReplacedResult
@@ -84,6 +85,7 @@ class PatchSpec(PatchOptions):
     clone_only: bool = False
     limit: VersionLimit | None = None
     snapshot_limits: SnapshotLimits | None = None
+    downgrade: Downgrade | None = None
     release_upgrade: ReleaseUpgrade | None = None
     #: Of an upgrade: its wait that has no decision yet, the number of its waits so far, and the last decision.
     repair_wait: RepairWait | None = None

@@ -236,7 +236,7 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
         lines.append(held_versions.cause(guessed, "undecided"))
     if undone := [version for version in versions if version not in (*blamed, *guessed)]:
         release = held_versions.how_to_release(undone, *where)
-        lines.append(f"An admin has rolled back {held_versions.describe(undone)}. {release}")
+        lines.append(f"{held_versions.undone_by_admin(undone, own.downgraded)} {release}")
         if any(item.security and (item.name, item.version) in undone for item in held):
             advice = RELEASE_FIXES
     if fixes := [item.name for item in held if item.security]:

@@ -88,6 +88,7 @@ def list_patches(
             found = [
                 {**row, **places.of(row), "state": _state(patch)} for row, patch in zip(found, patches, strict=True)
             ]
+            found = [{**row, "mode": "downgrade"} if row["downgrade"] else row for row in found]
     show(found, COLUMNS, as_json=as_json)
 
 

@@ -203,11 +203,15 @@ def _steps(operation: PatchOperation) -> list[str]:
 def _what(operation: PatchOperation) -> str:
     if operation.release_upgrade is not None:
         return f"upgrade to Debian {operation.release_upgrade.to}"
+    if operation.downgrade is not None:
+        return f"downgrade of {', '.join(operation.downgrade.packages)}"
     return "apply" if operation.mode == "apply" else "dry run, changes nothing"
 
 
 def advice(operation: PatchOperation, verdict: TargetVerdict | None) -> str:
     """Return what to do; empty after a full success, or for an outcome that only newer releases know."""
+    if operation.downgrade is not None and operation.outcome == Outcome.ROLLED_BACK:
+        return ""  # the remedy of that outcome is to hold an update back
     is_upgrade = operation.release_upgrade is not None
     if verdict is not None and (
         verdict.marks() or verdict.may_go_back or (is_upgrade and operation.outcome in UPGRADE_REMEDIES)

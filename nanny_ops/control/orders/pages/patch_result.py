@@ -85,7 +85,9 @@ def _as_success(result: PatchResult, patch: PatchOperation, target: Target | Non
         tone = "plain"
         lines.append(UNCHECKED)
     facts = [Fact("Afterwards", lines)] if lines else []
-    return replace(result, tone=tone, title=INSTALLED, facts=facts)
+    return replace(
+        result, tone=tone, title="The packages were downgraded." if patch.downgrade else INSTALLED, facts=facts
+    )
 
 
 def _snapshot_id(tx: Tx, person: Person, order: StoredOrder, verdict: TargetVerdict | None, now: datetime) -> str:

@@ -11,12 +11,17 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.downgrade import recent_updates
+from nanny_ops.control.patching.downgrade.recent_updates import Downgraded
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.protocol.regression import COUNTED, FAILS, Regression
+from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
 
 @dataclass(frozen=True)
@@ -38,11 +43,55 @@ def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
     return shlex.join(["nanny-ops", "patch", named, "--only", names, "--include-held", names])
 
 
-def of(tx: Tx, place: Place, named: str, suspects: Sequence[str]) -> Offer:
-    """Return the offer for a target with a symptom; ``suspects`` are installed packages, the likeliest first."""
+def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
+    """Return the offer for an open regression; after a downgrade, none until the symptom has shown again."""
+    symptom = known.symptom
+    suspects = [one.name for one in symptom.suspects if one.is_installed and one.why != NEIGHBOUR]
+    done = _downgraded_since(tx, place, known.since)
+    if not done:
+        return of(tx, place, named, suspects, known.since)
+    if known.last_seen_at < done[-1].at or not has_failed_since(symptom, done[-1].at):
+        return Offer(
+            f"Whether the downgrade of {_sources(done)} has ended this is not known yet; a later check will tell."
+        )
+    again = reinstall_command(named, [one.update for one in done])
+    further = of(tx, place, named, suspects, known.since)
+    text = f"The downgrade of {_sources(done)} has not ended this; '{again}' undoes it. {further.text}"
+    return Offer(text.strip(), further.command)
+
+
+def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
+    """Return the offer for a target that a patch has left broken."""
+    further = of(tx, place, named, [name for name, _ in (*own.search.blamed, *own.search.guessed)], own.damaged_at)
+    if not (done := _downgraded_since(tx, place, own.damaged_at)):
+        return further
+    again = reinstall_command(named, [one.update for one in done])
+    text = f"No check has shown it working since the downgrade of {_sources(done)}; '{again}' undoes that."
+    return Offer(f"{text} {further.text}".strip(), further.command)
+
+
+def ended(own: FailureHistory) -> str:
+    """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
+    downgraded = set(own.downgraded).intersection(own.undone)
+    over = [one for one in own.regressions if not (one.symptom.is_open or one.symptom.is_weak)]
+    if any(downgraded.intersection(one.suspects) for one in over):
+        return "The symptom has ended after a downgrade."
+    return "It needs no repair since a downgrade." if downgraded and own.restored_at >= own.undone_at else ""
+
+
+def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
+    """Return whether a check after a change has seen a symptom. Older failures in a log say nothing about that."""
+    is_old = symptom.signal in COUNTED and (parse_reported(symptom.last_at) or EPOCH) < changed_at
+    return symptom.state == FAILS and not is_old
+
+
+def of(tx: Tx, place: Place, named: str, suspects: Sequence[str], since: datetime = EPOCH) -> Offer:
+    """Return the offer for a symptom since some time; ``suspects`` are installed packages, the likeliest first."""
     status = patch_status_store.find(tx, *place)
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     updates = [one for one in recent_updates.of(tx, status) if is_package(one.source)]
+    tried = recent_updates.record_of(status).tried
+    updates = [one for one in updates if tried.get(one.source, EPOCH) <= since]
     if status is None or not updates or not _is_allowed(tx, status):
         return Offer()
     seen_at = status.tried_at or EPOCH  # a story has no clock, and each check drops the updates that have expired
@@ -71,6 +120,15 @@ def _of_suspect(update: RecentUpdate, named: str, now: datetime) -> Offer:
     if refusal.code in {"kernel", "certificates"}:
         return Offer(refusal.text)
     return Offer(f"The previous version of {update.source} is not saved, so it cannot be downgraded.")
+
+
+def _downgraded_since(tx: Tx, place: Place, since: datetime) -> list[Downgraded]:
+    found = recent_updates.record_of(patch_status_store.find(tx, *place)).downgraded
+    return [one for one in found if one.at >= since and is_package(one.update.source)]
+
+
+def _sources(done: Sequence[Downgraded]) -> str:
+    return join_names(one.update.source for one in done)
 
 
 def _is_allowed(tx: Tx, status: Upkeep) -> bool:

@@ -45,6 +45,8 @@ class DowngradeRecord:
     downgraded: list[Downgraded] = field(default_factory=list)
     #: The last search, with which the next one goes on.
     search_id: str = ""
+    #: When a search has last tried each source in vain.
+    tried: dict[str, datetime] = field(default_factory=dict)
 
 
 def record_of(status: Upkeep | None) -> DowngradeRecord:
@@ -61,9 +63,9 @@ def of(tx: Tx, status: Upkeep | None) -> list[RecentUpdate]:
     return []
 
 
-def versions_of(update: RecentUpdate) -> list[Version]:
-    """Return the versions that an update has installed."""
-    return [(one.name, one.version) for one in update.packages]
+def versions_of(*updates: RecentUpdate) -> list[Version]:
+    """Return the versions that some updates have installed."""
+    return [(one.name, one.version) for update in updates for one in update.packages]
 
 
 def inventory(tx: Tx, status: Upkeep | None) -> PackageSet | None:
@@ -83,7 +85,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         patch_id = order.id if order.spec.mode == "apply" else record.patch_id
         record = replace(record, listed_by=order.id, patch_id=patch_id)
     elif report.recent_updates is not None:
-        record = replace(record, listed_by="", patch_id="")
+        record = replace(record, listed_by="", patch_id="", tried={})
     again = {one.source for one in report.downgraded}
     earlier = [one for one in _still_downgraded(tx, status, record) if one.update.source not in again]
     _put(tx, status, replace(record, downgraded=[*earlier, *(Downgraded(one, now) for one in report.downgraded)]))
@@ -93,6 +95,13 @@ def remember_search(tx: Tx, place: Place, order_id: str) -> None:
     """Store the last search of a target."""
     if (status := patch_status_store.find(tx, *place)) is not None:
         _put(tx, status, replace(record_of(status), search_id=order_id))
+
+
+def remember_try(tx: Tx, place: Place, source: str, now: datetime) -> None:
+    """Store that a search has tried a source in vain, so that no story offers its downgrade for the same symptom."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        record = record_of(status)
+        _put(tx, status, replace(record, tried={**record.tried, source: now}))
 
 
 def _still_downgraded(tx: Tx, status: Upkeep, record: DowngradeRecord) -> list[Downgraded]:

@@ -21,6 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
@@ -97,6 +98,8 @@ class FailureHistory:
     undone_at: datetime = EPOCH
     #: Those of them that a user has released elsewhere, so that they are held only here.
     undone_here_only: list[Version] = field(default_factory=list)
+    #: Those of them that were downgraded on order, and not rolled back.
+    downgraded: list[Version] = field(default_factory=list)
     #: The last patches that have given it suspects.
     harmful_patches: list[str] = field(default_factory=list)
     #: What its regression checks have found, the most serious first, and what the last one could not read.
@@ -252,6 +255,11 @@ def proven(tx: Tx, team_id: str, versions: Collection[Version], but: Place | Non
     }
 
 
+def may_have_suspects(patch: StoredOrder) -> bool:
+    """Return whether a patch installs versions that could be held back; a release upgrade and a downgrade do not."""
+    return not (patch_upgrade.is_upgrade(patch) or patch_downgrade.is_downgrade(patch))
+
+
 def tried(tx: Tx, patch: StoredOrder) -> Sequence[PackageChange]:
     """Return the changes of a patch, or those that have broken its clone; also those that dpkg could not unpack."""
     (report,) = _reports(tx, patch, ())
@@ -309,11 +317,11 @@ def record(
         return
     if verdict.level not in PASSED and step_end.was_prevented(patch_verdict.end_of(tx, patch)):
         return  # that says nothing against the target
-    if patch_upgrade.is_upgrade(patch) and not (verdict.level in DOWN or verdict.changed):
+    if not may_have_suspects(patch) and not (verdict.level in DOWN or verdict.changed):
         return  # the guest is as it was, and its patches go on
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
     old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
-    old = old.observing(FailureHistory())
+    old = replace(old, downgraded=stored.downgraded).observing(FailureHistory())
     if verdict.level in PASSED and not old.is_open:
         put(tx, status, FailureHistory(name=stored.name).observing(stored) if stored.has_observations else None)
         return
@@ -370,7 +378,18 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
     if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is not None:
         own = of(status)
         own = replace(own, undone_here_only=[one for one in own.undone_here_only if one not in versions])
+        downgraded = set(own.downgraded).intersection(own.undone).difference(versions)
+        if patch_downgrade.is_downgrade(order):
+            downgraded.update(versions)
+        own = replace(own, downgraded=sorted(downgraded))
         put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
+
+
+def blame_downgraded(tx: Tx, place: Place, guilty: Collection[Version], installed: Collection[Version]) -> None:
+    """Record that the downgrade of some versions has repaired a target, which clears those that it still runs."""
+    if (status := patch_status_store.find(tx, *place)) is not None:
+        own = of(status)
+        put(tx, status, replace(own, search=own.search.without(installed).blaming(guilty)))
 
 
 def repaired(tx: Tx, place: Place, order_id: str, now: datetime) -> None:
@@ -406,7 +425,7 @@ def _after(
     changes = tried(tx, patch) if applies else []
     is_down = verdict.level in DOWN
     if not (is_down or verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)):
-        if verdict.level not in PASSED and verdict.breakage and not patch_upgrade.is_upgrade(patch):
+        if verdict.level not in PASSED and verdict.breakage and may_have_suspects(patch):
             return _after_stop(tx, old, patch, verdict, changes)
         if verdict.level not in PASSED and not verdict.changed:
             return old
@@ -421,7 +440,7 @@ def _after(
     else:
         harm = Harm.of(patch.id, verdict)
         new = replace(new, harm=old.harm.adding(harm) if old.harm and is_try else harm)
-    if verdict.level == "unknown" or patch_upgrade.is_upgrade(patch):  # nothing says that an update is at fault
+    if verdict.level == "unknown" or not may_have_suspects(patch):  # nothing says that an update is at fault
         return new
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
     if reports[-1].end == StepEnd.LOSS_STAYS:

@@ -1,7 +1,7 @@
 """The words for suspect versions, and for what they are charged with."""
 
 import shlex
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
@@ -32,6 +32,8 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
         return f"is proven by tries to have broken {join_names(names)}"
+    if broken and all(version in item.undone and version in item.downgraded for item in broken):
+        return f"was downgraded on {join_names([item.name for item in broken])}"
     regressed = [item for item in broken if item.regressions_by(version)]
     if regressed and not any(version in item.accused for item in broken):
         is_once = all(version in one.held_once for item in regressed for one in item.regressions_by(version))
@@ -41,6 +43,15 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
         predicate = "was in a failed patch of" if is_stored else "is suspected of having broken"
         return f"{predicate} {join_names(names)}"
     return f"was rolled back by an admin on {join_names([item.name for item in broken])}"
+
+
+def undone_by_admin(versions: Sequence[Version], downgraded: Collection[Version]) -> str:
+    """Return the sentences on versions that an admin has undone, some of them perhaps by a downgrade."""
+    ways = {
+        "downgraded": [one for one in versions if one in downgraded],
+        "rolled back": [one for one in versions if one not in downgraded],
+    }
+    return " ".join(f"An admin has {verb} {describe(some)}." for verb, some in ways.items() if some)
 
 
 def until(names: Iterable[str]) -> str:

@@ -66,8 +66,7 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     spec = patch.request_as(PatchSpec)
     if verdict.breakage is None and spec.follows:
         return _of_try(tx, patch, spec)
-    # No package of an upgrade can be held back.
-    if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or spec.clone_only:
+    if verdict.breakage is None or not failure_history.may_have_suspects(patch) or spec.clone_only:
         return found
     ranking = failure_history.rank(tx, patch, failure_history.tried(tx, patch))
     if guilty := _guilty(tx, patch):
@@ -103,7 +102,11 @@ def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
 def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
     """Return what happens next after a patch that has broken its target."""
     found: list[str] = []
-    if verdict.breakage is None or patch_upgrade.is_upgrade(patch) or patch.request_as(PatchSpec).clone_only:
+    if (
+        verdict.breakage is None
+        or not failure_history.may_have_suspects(patch)
+        or patch.request_as(PatchSpec).clone_only
+    ):
         return found
     own = failure_history.of_target(tx, patch)
     if own.order_id == patch.id and _has_only_stopped(patch, own):

@@ -7,6 +7,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.failure import (
     condition,
     failure_history,
@@ -86,6 +87,10 @@ def _known_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: Failure
     """Return the step that follows from the target's history, and a verdict with the remaining reasons."""
     if patch_upgrade.is_upgrade(patch) or verdict.reason("running"):
         return "", verdict
+    if patch_downgrade.is_downgrade(patch) and verdict.is_restored:
+        return "It has the newer versions again. Downgrade another update, or repair it by hand.", verdict.without(
+            *_SURVIVED
+        )
     if verdict.level in DOWN:
         rest = verdict.without(*_SURVIVED, "loss_stays", *(reason.code for reason in verdict.repair_only().reasons))
         if _is_mended(patch, own):

@@ -8,6 +8,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import naming
 from nanny_ops.control.guests.store import record_store
+from nanny_ops.control.patching.downgrade import offer
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import (
     condition,
@@ -103,7 +104,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
     """Return the story of one of a target's regressions."""
     named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
-    return regression_story.of(own, first, named)
+    return _with_offer(regression_story.of(own, first, named), offer.for_regression(tx, place, named, first))
 
 
 def search_by_hand(named: str) -> str:
@@ -131,6 +132,8 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             story = _of_loss(own, own.damage, held, named)
         elif own.damage is not None:
             story = _of_damage(own, own.damage, held, ways[place], place[1], named)
+            if not (ways[place].is_taken or own.damage.is_only_doubt):
+                story = _with_offer(story, offer.for_damage(tx, place, named, own))
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
         elif own.regression is not None and not own.is_hopeless:
@@ -147,6 +150,14 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             name=own.name, condition=condition.of(own), story=story, failed_at=failed_at, unread=" ".join(own.unread)
         )
     return found
+
+
+def _with_offer(story: Story, found: offer.Offer) -> Story:
+    """Put the downgrade before the other steps, since it discards no data."""
+    if not found.text:
+        return story
+    between = " Otherwise: " if found.command and story.way_back else " "
+    return replace(story, next_step=found.text + between + story.next_step, way_back=found.command or story.way_back)
 
 
 def _of_damage(
@@ -204,7 +215,7 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
     is_last = harm is not None and harm.order_id == own.order_id
     if not (held or is_last or own.is_hopeless or own.is_half_installed):
         return None
-    story = Story(cause=_cause(own), held=held)
+    story = Story(summary=offer.ended(own), cause=_cause(own), held=held)
     if harm is not None:
         told = of_verdict(harm.order_id, harm.verdict)
         story = replace(
@@ -236,5 +247,5 @@ def _with_proofs(own: FailureHistory, versions: list[Version]) -> list[HeldVersi
 def _cause(own: FailureHistory) -> str:
     causes = list(held_versions.causes({one: own.proof_of(one) for one in (*own.search.blamed, *own.search.pool)}))
     if own.undone:
-        causes.append(f"An admin has rolled back {held_versions.describe(own.undone)}.")
+        causes.append(held_versions.undone_by_admin(own.undone, own.downgraded))
     return " ".join(causes)

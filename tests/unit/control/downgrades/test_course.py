@@ -1,0 +1,180 @@
+"""A downgrade and a search, from the route to the guest's story."""
+
+from dataclasses import replace
+
+import pytest
+
+from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.downgrades import course
+from nanny_ops.control.events import fleet_events
+from nanny_ops.control.events.store import event_store
+from nanny_ops.control.notifications import event_text
+from nanny_ops.control.patching.failure import held_suspects
+from tests.unit.control.downgrades.site import Node
+
+ALL_NEW = {"acl": 2, "nginx": 2, "openssl": 2}
+
+
+def holds(node: Node) -> dict[str, str]:
+    return {one.package: one.charge for one in node.write(lambda tx: held_suspects.of_teams(tx, [DEFAULT]))}
+
+
+def messages(node: Node, kind: str) -> list[event_text.Text]:
+    events = node.write(lambda tx: event_store.after(tx, 0, 1000, fleet_events.subject(DEFAULT)))
+    records = [event.payload["record"] for event in events if event.kind == kind]
+    return node.write(lambda tx: [event_text.describe(tx, DEFAULT, record) for record in records])
+
+
+def test_the_command_of_the_mail_ends_the_symptom_by_a_careful_patch(node: Node) -> None:
+    node.monday("nginx")
+    (mail,) = messages(node, "regression.found")
+    assert "run 'nanny-ops patch downgrade 100 nginx'" in " ".join(mail.lines)
+    run = node.downgrade("nginx")
+    assert (run["outcome"], run["symptom"], run["changed"]) == ("ok", "ended", True)
+    patch, check = node.records
+    assert (patch["protect"], patch["rollback"], patch["restart_services"]) == ("prefer-snapshot", "auto", True)
+    assert check["regression_check"]["alone"]
+    assert node.story().lines()[:2] == ["The symptom has ended after a downgrade.", "An admin has downgraded nginx 2."]
+    assert messages(node, "downgrade.ended")[0].title == "web1: nginx downgraded; the symptom has ended"
+    assert messages(node, "patch.ended")[2].title.partition(": ")[2].startswith("downgrade")
+
+
+@pytest.mark.safeguard
+def test_a_downgraded_source_is_held_until_a_newer_version_comes(node: Node) -> None:
+    node.monday()
+    assert node.downgrade("libssl3")["symptom"] == "unknown"
+    assert holds(node) == dict.fromkeys(["libssl3", "openssl"], "was downgraded on web1")
+    node.patch()
+    assert node.has == ALL_NEW | {"openssl": 1}
+    assert not messages(node, "updates.undone")
+    node.newest = 3
+    node.check()
+    node.patch()
+    assert (node.has["openssl"], holds(node)) == (3, {})
+    assert (node.plan("openssl=2")["chosen"], node.plan("openssl=3")["chosen"]) == ([], ["openssl"])
+
+
+def test_a_repeated_downgrade_changes_nothing(node: Node) -> None:
+    node.monday("nginx")
+    node.downgrade("nginx")
+    again = node.downgrade("nginx")
+    assert (again["outcome"], again["changed"], again["orders"]) == ("nothing_to_do", False, [])
+
+
+def test_the_wrong_package_fails_and_the_story_offers_the_next_suspect(node: Node) -> None:
+    node.monday("openssl")
+    run = node.downgrade("nginx")
+    assert (run["outcome"], run["symptom"]) == ("unhealthy", "stays")
+    assert node.story().next_step.startswith("The downgrade of nginx has not ended this")
+    assert node.story().way_back == "nanny-ops patch downgrade 100 openssl"
+
+
+def test_old_failures_in_a_log_say_nothing_about_a_downgrade(node: Node) -> None:
+    node.signal, node.has_clients = "request", False
+    node.monday("nginx")
+    run = node.downgrade("nginx")
+    assert (run["outcome"], run["symptom"]) == ("ok", "unknown")
+    assert "is not known yet" in node.story().next_step
+    assert not node.story().way_back
+
+
+@pytest.mark.safeguard
+def test_a_rolled_back_downgrade_leaves_no_hold_and_no_pending_older_version(node: Node) -> None:
+    node.monday()
+    node.needed = "openssl"
+    run = node.downgrade("openssl")
+    assert (run["outcome"], run["changed"], run["downgraded"], holds(node)) == ("rolled_back", False, [], {})
+    assert node.http.get("/api/proxmox/guests?vmid=100").json()["items"][0]["upkeep"]["pending"] == 0
+    assert node.plan("openssl")["chosen"] == ["openssl"]
+
+
+def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node: Node) -> None:
+    node.breaks_at_night = True
+    node.monday("nginx")
+    assert node.story().next_step.startswith("To take the update back and keep all data, run")
+    assert node.downgrade("nginx")["symptom"] == "ended"
+    assert node.records[0]["restart_also"] == ["nginx.service"]
+    assert node.story().summary == "It needs no repair since a downgrade."
+
+
+@pytest.mark.parametrize("breaks_at_night", [False, True])
+def test_a_search_installs_the_innocent_update_again_and_never_rolls_back(node: Node, breaks_at_night: bool) -> None:
+    node.breaks_at_night = breaks_at_night
+    node.monday("openssl")
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["cleared"], node.has) == ("ok", ["nginx"], ALL_NEW | {"openssl": 1})
+    assert sorted(holds(node)) == ["libssl3", "openssl"]
+    assert all(one["rollback"] == "never" or one["protect"] == "none" for one in node.records)
+    assert not messages(node, "updates.undone")
+    assert "nginx" not in node.story().cause
+
+
+def test_a_search_without_a_guilty_update_leaves_all_updates_installed(node: Node) -> None:
+    node.monday("disk")
+    node.needed, node.declined = "openssl", "acl"
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["cleared"], node.has, holds(node)) == ("unhealthy", ["nginx"], ALL_NEW, {})
+    assert "Could not be tried alone: openssl, acl." in run["reason"]
+    assert "No update of web1 is left" in node.plan(search=True)["refusal"]
+    assert "downgrade 100 nginx" not in node.story().next_step
+
+
+def test_a_search_stops_if_an_update_does_not_come_back(node: Node) -> None:
+    node.monday("openssl")
+    node.has_mirror = False
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["cleared"], node.has) == ("partial", [], ALL_NEW | {"nginx": 1})
+    assert run["reason"].startswith("Downgraded nginx to 1.")
+
+
+def test_a_search_without_clients_ends_undecided_and_the_next_one_goes_on(node: Node) -> None:
+    node.signal, node.has_clients = "job", False
+    node.monday("openssl")
+    run = node.downgrade(search=True)
+    assert run["reason"].startswith("Waiting for a client")
+    node.now += course.PATIENCE
+    node.work()
+    assert node.http.get(f"/api/downgrades/{run['id']}").json()["outcome"] == "unknown"
+    node.has_clients = True
+    assert (node.downgrade(search=True)["outcome"], node.has) == ("ok", ALL_NEW | {"openssl": 1})
+
+
+@pytest.mark.parametrize(("guilty", "outcome"), [("nginx", "ok"), ("", "nothing_to_do")])
+def test_a_search_follows_the_admins_probe_only_if_that_fails(node: Node, guilty: str, outcome: str) -> None:
+    node.signal = ""
+    node.monday(guilty)
+    run = node.downgrade(search=True, probes=[{"kind": "tcp", "port": 80}])
+    assert (run["outcome"], run["changed"]) == (outcome, bool(guilty))
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+def test_a_cancelled_downgrade_finishes_only_a_running_step(node: Node, has_begun: bool) -> None:
+    node.monday("nginx")
+    key = node.place("nginx").json()["id"]
+    assert "has not ended" in node.place("acl").text
+    (record,) = node.advance()
+    if has_begun:
+        node.begin(record)
+    node.http.post(f"/api/orders/{key}/cancel").raise_for_status()
+    node.work()
+    run = node.http.get(f"/api/downgrades/{key}").json()
+    assert (run["status"], run["changed"], len(run["orders"])) == ("cancelled", has_begun, 1)
+
+
+@pytest.mark.safeguard
+def test_an_agent_that_would_install_updates_instead_does_not_get_the_lease(node: Node) -> None:
+    node.monday()
+    key = node.place("nginx").json()["id"]
+    (record,) = node.advance()
+    node.write(lambda tx: agent_store.change(tx, "a1", features=[]))
+    assert not node.begin(record).json()["proceed"]
+    node.advance()
+    assert node.http.get(f"/api/downgrades/{key}").json()["outcome"] == "refused"
+
+
+def test_a_story_quotes_no_name_that_is_not_that_of_a_package(node: Node) -> None:
+    node.monday("nginx")
+    node.recent["nginx"] = replace(node.recent["nginx"], source="x'; reboot")
+    node.check()
+    assert "reboot" not in node.story().next_step

@@ -1,0 +1,147 @@
+"""The list of recent updates, the refusals, and the command and pages that show them."""
+
+import json
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import httpx
+import pytest
+from fastapi.testclient import TestClient
+from typer.testing import CliRunner
+
+from nanny_ops.cli.operator.patching import patch, patch_downgrade
+from nanny_ops.client import Client
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.errors import SettingsError
+from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.text.clock import stamp
+from tests.support.operator_client import sign_in_as, submit
+from tests.unit.control.downgrades.site import Node
+
+Command = Callable[..., Any]
+
+
+@pytest.fixture
+def command(node: Node, monkeypatch: pytest.MonkeyPatch) -> Command:
+    def answer(request: httpx.Request) -> httpx.Response:
+        node.work()
+        headers = {**request.headers, "Authorization": node.http.headers["Authorization"]}
+        found = node.http.request(
+            request.method, request.url.raw_path.decode(), content=request.read(), headers=headers
+        )
+        return httpx.Response(found.status_code, headers=dict(found.headers), content=found.content)
+
+    monkeypatch.setattr(
+        patch_downgrade, "connect", lambda: Client("http://127.0.0.1", transport=httpx.MockTransport(answer))
+    )
+    return lambda words, answer="": CliRunner().invoke(patch.app, f"downgrade {words}", input=answer)
+
+
+def test_without_a_symptom_the_updates_that_services_use_come_first(node: Node, command: Command) -> None:
+    node.monday()
+    listed = json.loads(command("web1 --json").stdout)["updates"]
+    assert [(one["source"], one["services"]) for one in listed] == [
+        ("nginx", ["nginx.service"]),
+        ("openssl", ["nginx.service"]),
+        ("acl", []),
+    ]
+    assert "--search" not in command("web1").stdout
+    assert not node.records
+
+
+@pytest.mark.parametrize(
+    ("facts", "request_", "advice"),
+    [
+        ({}, {"packages": ["ngnix"]}, "Did you mean nginx?"),
+        ({}, {"packages": ["nginx", "linux-image-amd64"]}, "boot menu"),
+        ({}, {"packages": ["ca-certificates"]}, "update-ca-certificates"),
+        ({}, {"packages": ["redis:7"]}, "An image is not downgraded"),
+        ({}, {"search": True}, "--probe"),
+        ({"manager": "dnf"}, {"packages": ["nginx"]}, "dnf downgrade"),
+        ({"replaced": {}}, {"packages": ["nginx"]}, "--allow-vendor"),
+        ({"replaced": {"not_saved": "no_room"}}, {"packages": ["nginx"]}, "apt-cache madison"),
+    ],
+)
+def test_a_refusal_says_what_to_do_instead(node: Node, facts: dict[str, Any], request_: Any, advice: str) -> None:
+    vars(node).update(facts)
+    node.patch()
+    answer = node.place(**request_)
+    assert (answer.status_code, node.advance()) == (409, [])
+    assert advice in answer.text
+
+
+def test_an_expired_update_the_policy_and_an_old_agent_refuse_it(node: Node) -> None:
+    node.patch()
+    node.recent["acl"] = replace(node.recent["acl"], installed_at=stamp(node.now - timedelta(days=15)))
+    node.check()
+    assert "older than 14 days" in node.plan("acl")["refusal"]
+    policy = PolicyReport(file="policy.toml", downgrades=False)
+    node.write(lambda tx: policies.ingest(tx, HostAgent("a1", DEFAULT, "a1"), policy, node.now))
+    assert "downgrades = false" in node.plan("nginx")["refusal"]
+    node.write(lambda tx: agent_store.change(tx, "a1", features=[]))
+    assert "Update it for the next patch" in node.plan("nginx")["refusal"]
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {},
+        {"packages": ["a\0"]},
+        {"packages": ["nginx="]},
+        {"search": True, "allow_vendor": True},
+        {"search": True, "probes": [{"kind": "command", "argv": ["run-parts", "/etc/cron.daily"]}]},
+    ],
+)
+def test_an_invalid_request_is_rejected(node: Node, fields: dict[str, Any]) -> None:
+    assert node.place(**fields).json()["error"]["code"] == "VALIDATION_FAILED"
+
+
+def test_a_vendors_release_asks_for_a_new_backup_and_the_admins_exceptions_stay(node: Node) -> None:
+    node.replaced = {}
+    node.patch(restart_except=["postgresql*"])
+    node.downgrade("nginx", allow_vendor=True)
+    sent = node.records[-1]
+    assert sent["downgrade"] == {"packages": ["nginx"], "patch_ids": [node.records[0]["id"]], "allow_vendor": True}
+    assert (sent["backup_max_age_hours"], sent["restart_except"]) == (0, ["postgresql*"])
+
+
+def test_the_command_names_the_fix_first_and_changes_nothing_unasked(node: Node, command: Command) -> None:
+    node.monday("openssl")
+    assert "nanny-ops patch downgrade web1 --search" in command("web1").stdout
+    declined = command("web1 libssl3", "n\n")
+    assert declined.output.startswith("The downgrade of openssl removes a security fix.\nlibssl3: 2 -> 1")
+    assert (declined.exit_code, command("web1 libssl3 --dry-run").exit_code) == (1, 0)
+    assert isinstance(command("web1 --yes").exception, SettingsError)
+    assert not node.records
+
+
+@pytest.mark.parametrize(("package", "code"), [("openssl", 0), ("nginx", 18), ("acl", 14)])
+def test_the_exit_code_tells_the_result(node: Node, command: Command, package: str, code: int) -> None:
+    node.monday("openssl")
+    node.needed = "acl"
+    result = command(f"web1 {package} --yes")
+    assert result.exit_code == code, result.output
+    assert f"Downgrading {package}." in result.stderr
+
+
+def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestClient) -> None:
+    node.monday("openssl")
+    guest = f"/console/guests/{node.http.get('/api/proxmox/guests?vmid=100').json()['items'][0]['id']}"
+    page = f"{guest}/downgrade"
+    assert page in console.get(guest).text
+    assert re.search(r"\?search=true.*\?packages=openssl", console.get(page).text, re.DOTALL)
+    assert "removes a security fix" in console.get(f"{page}?packages=openssl&allow_vendor=False").text
+    assert submit(sign_in_as(node.http, "viewer"), page, page, packages="openssl").status_code == 403
+    assert sign_in_as(node.http, "operator", "other").get(page).status_code == 404
+    first, second = (submit(console, page, page, packages="openssl", key="k").url for _ in range(2))
+    assert first == second
+    node.work()
+    assert "The symptom has ended." in console.get(first).text
+    assert "An admin has downgraded" in console.get("/console").text
+    assert "Downgrade request" in console.get("/console/orders").text
