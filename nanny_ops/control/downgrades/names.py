@@ -46,7 +46,7 @@ def _other_than_package(machine: Machine, name: str) -> str:
     """Return the name of an application or an image with the prefix that people leave out."""
     if any(item.updater.name == name for item in application_status.of(machine.status)):
         return updater.as_package(name)
-    is_reference = "/" in name or ":" in bare_name(name)
+    is_reference = "/" in name or ":" in name  # no installed package has it, so that is no architecture
     return image_name.PREFIX + name if is_reference and not updater.is_application(name) else name
 
 

@@ -100,6 +100,8 @@ class Node:
             outcome, changes, report = "ok", pending, self._look(record)
         else:
             outcome, changes, report = self._take_back(record) if record["downgrade"] else self._install(record)
+        if record["protect"] != "none":
+            report["protection"] = {"kind": "snapshot", "name": f"nanny-{self.now:%M%S}", "ours": True}
         rows = [
             InstalledPackage(name, str(self.has[source]), "all", source, origin="Debian").to_row()
             for source, names in SOURCES.items()

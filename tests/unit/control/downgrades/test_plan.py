@@ -99,7 +99,7 @@ def test_an_expired_update_the_policy_and_an_old_agent_refuse_it(node: Node) -> 
     ],
 )
 def test_an_invalid_request_is_rejected(node: Node, fields: dict[str, Any]) -> None:
-    assert node.place(**fields).json()["error"]["code"] == "VALIDATION_FAILED"
+    assert node.place(**fields).json()["error"]["code"] == "VALIDATION_ERROR"
 
 
 def test_a_vendors_release_asks_for_a_new_backup_and_the_admins_exceptions_stay(node: Node) -> None:
