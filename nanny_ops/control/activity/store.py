@@ -96,7 +96,7 @@ def standing_failures(tx: Tx, wanted: Filter, since: datetime, limit: int) -> tu
 
 
 def _is_told_by_a_state() -> ColumnElement[bool]:
-    """Return the condition for a patch of a known machine, or a part of a rollout; ``guest_state`` has their ends."""
+    """Return the condition for the orders whose ends ``guest_state`` has: patches, downgrades, and rollouts."""
     is_patch = (operations.c.kind == "patch") & operations.c.request["mode"].as_string().is_not_distinct_from("apply")
     is_patch &= operations.c.vmid.is_(None) | guest_orders.GUEST_ID.is_not(None)
     work = operations.alias()
@@ -106,7 +106,7 @@ def _is_told_by_a_state() -> ColumnElement[bool]:
         work.c.request["policy"]["mode"].as_string() == "apply",
         (work.c.id != operations.c.id) | (work.c.outcome == Outcome.PARTIAL),
     )
-    return or_(is_patch, rollout.correlate(operations).exists())
+    return or_(is_patch, operations.c.kind == "downgrade", rollout.correlate(operations).exists())
 
 
 def _is_no_failure() -> ColumnElement[bool]:

@@ -338,6 +338,8 @@ def test_request_bodies_cannot_reference_another_teams_objects(plane: Plane) -> 
             ("/api/investigations", {"agent_id": theirs["agent_id"], "issue": "why is it slow at night"}),
             ("/api/reboots", {"agent_id": theirs["agent_id"]}),
             ("/api/release-upgrades", {"agent_id": theirs["agent_id"], "vmid": 100}),
+            ("/api/downgrades", {"agent_id": theirs["agent_id"], "packages": ["nginx"]}),
+            ("/api/downgrades/plan", {"agent_id": theirs["agent_id"]}),
             ("/api/cve-acceptances", accepted(theirs["agent_id"])),
             ("/api/playbook-runs", {"playbook": "facts", "check": True, "team_id": other.team_id}),
             ("/api/prunes", {"agent_id": theirs["agent_id"], "keep": 0}),

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from ansible_collections.nanny.ops.plugins.module_utils.calls import CALLS, Call
 
+from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ReadinessRequest
 from nanny_ops.protocol.report import ReportItem
 from tests.support.tree import ROOT
@@ -104,6 +105,7 @@ def test_fields_used_by_modules_are_declared_in_the_call_catalogue() -> None:
     # These are inside the result of an order, whose form the document leaves open.
     nested = {("release_upgrade.py", field.name) for record in (ReadinessReport, Check) for field in fields(record)}
     nested |= {("rollout.py", field.name) for field in fields(ReportItem)}  # inside the summary of a report
+    nested |= {("downgrade.py", field.name) for field in fields(RecentUpdate)}  # inside the list of a plan
     assert {use for use in looked - nested if use[1] not in known} == set()
 
 

@@ -72,7 +72,7 @@ BY_ROUTE = """
     script add; script sign; signing-key endorse; ask; chat archive; chat approve; chat deny; mcp; investigate
     investigation cancel; investigation approve; playbook run; playbook cancel; join; agent approve; agent deny
     agent update; agent-update cancel; release add; release sign; login; logout; user second-factor add
-    user second-factor recovery-codes; user second-factor remove
+    user second-factor recovery-codes; user second-factor remove; patch downgrade
 """
 #: These work on files. ``test_losses.py`` has the restore and the certificate;
 #: a backup and the lab print what they delete.
@@ -92,12 +92,12 @@ HARMLESS = """
     refresh_advisory_feeds refresh_session rename_team resume_agent resume_maintenance resume_rollout resume_schedule
     retry_notifications run_tool send_test_notification sign_release sign_script skip_schedule stream_answer
     toggle_cache unmute_finding update_thread upload_advisory_feed
-    mark_item_seen
+    mark_item_seen plan_downgrade
 """
 #: Routes that start work which has a plan, a question or a way back of its own.
 PLANNED = """
     approve_investigation_action approve_rollout approve_run_actions continue_release_upgrade create_playbook_run
-    create_release_upgrade create_update retry_rollout run_schedule
+    create_release_upgrade create_update retry_rollout run_schedule create_downgrade
 """
 #: Routes that delete or replace, but that neither a command nor a form can reach.
 ONLY_FOR_PROGRAMS = """
