@@ -11,7 +11,7 @@ from nanny_ops.agent.order import Refused
 from nanny_ops.agent.trust import Trust
 from nanny_ops.errors import ForeignHost, Rejected, TooLarge
 from nanny_ops.machine.interface.verbs import KeySignature, ScriptJob
-from nanny_ops.machine.trust import shipped_script
+from nanny_ops.machine.trust import downgrade, shipped_script
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.offline_schedule import OfflineScript
@@ -84,6 +84,6 @@ class Scripts:
 
 def allowed(job: ScriptJob, policy: Policy) -> ScriptJob:
     """Return a job, unless it has arguments, hooks or probes that its target does not allow. Raises Refused."""
-    if forbidden := shipped_script.refusal(policy, job):
+    if forbidden := shipped_script.refusal(policy, job) or downgrade.refusal(policy, job):
         raise Refused(Outcome.REFUSED, forbidden)
-    return job
+    return downgrade.bounded(job, policy)

@@ -34,7 +34,7 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.machine.trust import carried_baseline, client_check, release_keys, shipped_script, signature
+from nanny_ops.machine.trust import carried_baseline, client_check, downgrade, release_keys, shipped_script, signature
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
@@ -288,6 +288,7 @@ class Authorizer:
         self._permit_script(job, policy)
         job = carried_baseline.bounded(job, policy, self.now())
         job = client_check.bounded(job, policy, self.now())
+        job = downgrade.bounded(job, policy)
         trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
         hooks = job.plan.hooks if job.plan else []
         signed = [
@@ -308,7 +309,7 @@ class Authorizer:
             self._permit(release_upgrade.OPERATION, target)
         else:
             scripts.insert(0, job)
-        if forbidden := shipped_script.refusal(policy, job):
+        if forbidden := shipped_script.refusal(policy, job) or downgrade.refusal(policy, job):
             raise _refusal(forbidden)
         for script in scripts:
             if forbidden := policy.refuses(mode=mode, target=target, sha256=script.sha256):

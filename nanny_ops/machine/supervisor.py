@@ -42,13 +42,14 @@ from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
 from nanny_ops.machine.procedure import access, next_boot, node_limits, rebalancing
+from nanny_ops.machine.procedure.downgrade import reporting
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.updaters import results as updater_results
-from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, repair_options
+from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, script_options
 from nanny_ops.machine.proxmox.pmxcfs import PMXCFS
 from nanny_ops.machine.proxmox.polling import PollingApi
 from nanny_ops.machine.proxmox.pvesh import Pvesh
@@ -224,7 +225,7 @@ class Supervisor:
             else:
                 run_result = workflow.resume() if started else self._begin(workflow, job)
                 result = _result(run_result, workflow.report(run_result))
-        packages = updater_results.with_packages(context, result.packages)
+        packages = updater_results.with_packages(context, reporting.packages(context, result.packages))
         return replace(result, packages=packages, baseline=carrying.for_result(context))
 
     def _run_rehearsed(self, workflow: Workflow, call: Call, *, started: bool) -> JobResult:
@@ -327,7 +328,7 @@ class Supervisor:
             (self.directory / "started").touch(mode=0o600, exist_ok=False)
             sync(self.directory)
 
-        call = replace(call, arguments=[*call.arguments, *repair_options(context), *node_limits.options(context)])
+        call = replace(call, arguments=[*call.arguments, *script_options(context), *node_limits.options(context)])
         return _evaluate(context.job, context.scripts.run(call, on_start=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> RunResult | None:

@@ -13,6 +13,7 @@ from annotated_types import MaxLen, MinLen
 
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.text import clock
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import is_application
 
 Word = Annotated[str, MaxLen(64)]
@@ -24,9 +25,16 @@ SAVED_FOR = timedelta(days=14)
 MAX_UPDATES, MAX_PACKAGES = 1000, 1000
 #: The ``action`` of a package that has gone back; its ``version`` is the older one.
 ACTION = "downgrade"
+#: The ``why`` of a left package and of a suspect, after a patch that has downgraded it by itself.
+LEFT = "downgraded"
+UNSUPPORTED = "unsupported"
 #: Why the previous version of a package is not there, in words.
 WHY_NOT_SAVED = {
     "no_room": "there was not enough disk space",
+    "no_storage": "the guest's storage had not enough room",
+    "no_time": "that would have taken too long",
+    "unfinished": "dpkg had not finished its installation",
+    UNSUPPORTED: "such a package is never downgraded",
     "failed": "it could not be repacked",
     "gone": "its saved file has been removed since",
 }
@@ -43,7 +51,7 @@ _ROLL_BACK = "Roll the guest back to its snapshot ('nanny-ops snapshot list'), o
 
 @dataclass(frozen=True, kw_only=True)
 class ReplacedPackage:
-    """A package that a patch has updated from ``old_version`` to ``version``."""
+    """A package that a patch has updated from ``old_version`` to ``version``, or has removed if that is empty."""
 
     name: Name
     old_version: Name
@@ -58,7 +66,9 @@ class ReplacedPackage:
     @property
     def is_vendor_release(self) -> bool:
         """Return whether the update may have migrated data, so that the old version cannot read it."""
-        return not self.from_distribution and upstream_version(self.old_version) != upstream_version(self.version)
+        if self.from_distribution or not self.version:
+            return False
+        return upstream_version(self.old_version) != upstream_version(self.version)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -129,6 +139,11 @@ def upstream_version(version: str) -> str:
 def named(updates: Iterable[RecentUpdate], names: Sequence[str]) -> list[RecentUpdate]:
     """Return the updates that these names of sources or packages stand for."""
     return [update for update in updates if any(update.has(name) for name in names)]
+
+
+def old_versions(updates: Iterable[RecentUpdate]) -> str:
+    """Return the versions that updates go back to, such as ``nginx 1.22.1-9, openssl 3.0.15-1``."""
+    return first_of([f"{one.source} {one.packages[0].old_version}" for one in updates if one.packages], 10)
 
 
 def refusal(

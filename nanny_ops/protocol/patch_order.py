@@ -120,6 +120,17 @@ class PatchOptions:
     save_packages: Annotated[
         bool, Option(since=(0, 7), help="In a careful patch, save replaced packages for a downgrade.")
     ] = True
+    #: With that: a guest that the patch breaks, and that cannot be rolled back, gets its likely suspect downgraded.
+    auto_downgrade: Annotated[
+        bool,
+        Option(
+            since=(0, 7),
+            careful="the downgrade where no rollback is possible",
+            only_with="save_packages",
+            words=("after a failure", "without a snapshot, the suspect is downgraded"),
+            help="Downgrade the suspect if no rollback is possible.",
+        ),
+    ] = False
     #: Number of nanny-ops snapshots of the target to keep after a successful order, and their maximum age; null uses
     #: the settings of the control plane.
     snapshot_keep: Annotated[int, Ge(0), Le(ANY_COUNT)] | None = None
@@ -153,6 +164,11 @@ class PatchOptions:
     run_updaters: Annotated[bool, Option(since=(0, 5))] = False
     #: Try the change on a clone of the container first; the guest then gets the clone's versions, or is left as it was.
     rehearse: Annotated[bool, Option(since=(0, 3), feature=REHEARSAL)] = False
+
+    @property
+    def saves_packages(self) -> bool:
+        """Return whether a patch with these options saves packages, which only one with the health check does."""
+        return self.save_packages and any(probe.kind == "services" for probe in self.probes)
 
 
 #: The names of all options, to copy them between records.

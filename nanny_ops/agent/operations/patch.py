@@ -66,6 +66,8 @@ class Patch(JobOperation[PatchRecord]):
         record = _record_of(order)
         if record.release_upgrade is not None:
             self._check_release_upgrade(order, record)
+        if record.downgrade is not None and (record.mode != "apply" or OFFLINE_SINCE in order.record):
+            raise Refused(Outcome.REFUSED, "A downgrade has no dry run, and no schedule starts it.")
         if record.update_images and record.mode == "apply" and (refusal := self._policy.refuses_images()):
             raise Refused(Outcome.REFUSED, refusal)
         if _runs_updaters(record, self.target(order)) and (
@@ -303,8 +305,8 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
     keep, hours = record.snapshot_keep, record.snapshot_max_age_hours
     probes = list(record.probes)
     has_applications = record.update_images or _runs_updaters(record, target)
-    if has_applications and not dry and all(probe.kind != "services" for probe in probes):
-        probes.append(Probe(kind="services"))  # nothing else tells whether a new version of an application works
+    if (has_applications or record.downgrade) and not dry and all(probe.kind != "services" for probe in probes):
+        probes.append(Probe(kind="services"))  # nothing else tells whether such a version works
     plan = Plan(
         protect=record.protect,
         backup_max_age_hours=record.backup_max_age_hours,
@@ -320,9 +322,10 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
         clone_only=record.clone_only,
+        downgrade=record.downgrade,
         **{name: getattr(record, name) for name in FROM_ORDER},
     )
-    return for_dry_run(plan) if dry else plan
+    return for_dry_run(plan) if dry else replace(plan, save_packages=record.saves_packages)
 
 
 async def _hook(hook: Hook, record: PatchRecord, scripts: Scripts, target: str) -> HookScript:

@@ -51,7 +51,8 @@ from nanny_ops.protocol.agents.policy import (
     how_to_allow,
     how_to_allow_order,
 )
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import target_key, way_back
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.pve import pending_changes
@@ -290,15 +291,15 @@ class Forecast:
             yield f"{gap} A virtual machine cannot be patched without that."
         elif starts and (gap := token_gap(token, path, "VM.PowerMgmt")):
             yield f"{gap} A stopped guest cannot be started without that."
-        elif shield.kind == "snapshot" and self._may_roll_back and (gap := token_gap(token, path, "VM.PowerMgmt")):
+        elif self._may_roll_back(shield) and (gap := token_gap(token, path, "VM.PowerMgmt")):
             yield f"{gap} It would stay stopped after a rollback."
         if token.state == "unknown" and (shield.kind != "none" or guest.kind == "qemu" or starts):
             yield f"The privileges of jobs on {machine.node} are unknown. {token.reason}"
 
-    @property
-    def _may_roll_back(self) -> bool:
+    def _may_roll_back(self, shield: Shield) -> bool:
         terms = self._work.terms
-        return terms.rollback == "auto" and bool(terms.probes or any(hook.stage == "post" for hook in terms.hooks))
+        is_checked = bool(terms.probes) or any(hook.stage == "post" for hook in terms.hooks)
+        return is_checked and Way.ROLLBACK in way_back.of(terms, has_snapshot=shield.kind == "snapshot")
 
     def _of_policy(self, machine: Candidate, agent: Agent, rules: PolicyReport) -> Iterator[str]:
         where = f"The local policy of {agent.hostname}"

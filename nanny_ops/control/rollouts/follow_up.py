@@ -24,8 +24,9 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.target_end import Ending
 from nanny_ops.control.rollouts.tries import clones, progress
-from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic import step_end, way_back
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted
@@ -161,7 +162,7 @@ def _reboots_after_repair(run: Run, target: Target, patch: StoredOrder) -> bool:
     request, report = run.request, verification.report_of(run, patch.id)
     if not request.tries_on_guest or request.reboot == "never" or target.step != "patch" or report.found == "stopped":
         return False
-    if request.policy.rollback != "auto" or not report.snapshot_name() or report.why_no_rollback():
+    if Way.ROLLBACK not in way_back.after(request.policy, report):
         return False
     is_required = bool(report.reboot_required) or patch.request_as(PatchSpec).reboot == "always"
     return is_required and not _why_reboot_is_unsafe(report)

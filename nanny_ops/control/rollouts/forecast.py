@@ -28,7 +28,8 @@ from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.package_name import namesakes
-from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT
+from nanny_ops.protocol.patch_order import PatchOptions
+from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, NOT_SAVED
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -109,7 +110,9 @@ class Planner:
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             needs_repair=condition.of(self._suspects.of(place)).may_be_broken,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
-            cautions=[*self._return(machine), *_cautions(known, packages or [])] if policy.mode == "apply" else [],
+            cautions=[*self._return(machine), *_cautions(known, packages or [], policy)]
+            if policy.mode == "apply"
+            else [],
             lacks=self._lacks(machine),
             images=images,
             applications=self._applications(machine, known, outlook),
@@ -296,12 +299,13 @@ class Planner:
         return ""
 
 
-def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackage]) -> list[str]:
+def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackage], policy: PatchOptions) -> list[str]:
     """Return the warnings of a target's last check, without those about updates that it does not get."""
     names = {bare_name(item.name) for item in packages}
     return [
         caution.text
         for caution in status_update.cautions_of(known)
+        if caution.code != NOT_SAVED or policy.saves_packages
         if caution.code == LEFT_FOR_NODE or (bare_name(caution.package) in names if caution.package else names)
     ]
 

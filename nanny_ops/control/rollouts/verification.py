@@ -13,7 +13,9 @@ from nanny_ops.control.patching.options import UNIT
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.probe import MAX_PROBES, Probe
 from nanny_ops.protocol.text.clock import EPOCH
@@ -73,9 +75,7 @@ def may_roll_back(run: Run, target: Target) -> bool:
 
     A guest that has passed its checks is never rolled back, as after the bake time: it has served since.
     """
-    if run.ring.baked or run.request.policy.rollback != "auto" or not snapshot_of(run, target):
-        return False
-    if report_of(run, target.orders.patch).why_no_rollback():
+    if run.ring.baked or Way.ROLLBACK not in way_back.after(run.request.policy, report_of(run, target.orders.patch)):
         return False
     broke_clients = report_of(run, target.orders.patch).end == StepEnd.BROKE_CLIENTS
     if not (target.orders.reboot or was_unseen(run, target) or broke_clients):

@@ -81,7 +81,8 @@ class ConfTree:
     def mount(self, node: str, folder: Path) -> None:
         """Make a new folder that shows the files as ``/etc/pve`` of a node does."""
         folder.mkdir(parents=True)
-        for name in ("nodes", ".members", "pve-root-ca.pem"):
+        (self.directory / "priv").mkdir(mode=0o700, parents=True, exist_ok=True)
+        for name in ("nodes", ".members", "priv", "pve-root-ca.pem"):
             (folder / name).symlink_to(self.directory.absolute() / name)
         (folder / "local").symlink_to(f"nodes/{node}")
         for name in CONF_DIRECTORY.values():

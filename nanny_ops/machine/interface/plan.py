@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field, fields
 from typing import Literal
 
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.patch_order import DECLARED
 from nanny_ops.protocol.probe import STATELESS, Probe
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
@@ -66,6 +67,11 @@ class Plan:
     rollback: Rollback = "auto"
     #: Whether the health check takes a lost function for broken, and not for degraded.
     undo_losses: bool = False
+    #: Whether the script saves the packages that it replaces, and whether the job may go back to them by itself.
+    save_packages: bool = False
+    auto_downgrade: bool = False
+    #: Makes the job a downgrade of these recent updates.
+    downgrade: Downgrade | None = None
     #: Start a stopped guest for the job, and stop it again after it.
     start_stopped: bool = False
     #: Seconds to wait after the script before the target is probed.

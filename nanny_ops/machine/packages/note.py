@@ -25,6 +25,10 @@ kind               further keys
                    subject and package it is also a :class:`Caution`
 ``system``         id, version, name and, if os-release has it, support_end: the last day of support
 ``appliance``      name of the kind of appliance that the target is; the script has changed nothing, and exits with 3
+``saved``          name, source, old_version, version, origin and sha256 of a package that is saved for a downgrade
+``not_saved``      the same with why in place of sha256
+``saved_file``     name and old_version of a saved package that is still there; installed: its version now
+``refused``        text that says why a downgrade has changed nothing
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
 ``repairs``        no further keys: the prepared repairs of a release upgrade have run
 ``ended``          how: partial, blocked, quarantined, disk_full or untested; else any exit code but 0 is a failure;
@@ -35,11 +39,13 @@ Unknown kinds and invalid lines are ignored, since the script may be newer than 
 """
 
 import json
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from nanny_ops.diagnosis.profile import MAX_ROWS
+from nanny_ops.protocol.downgrade import ReplacedPackage
 from nanny_ops.protocol.installed import MAX_PACKAGES, MAX_ROW, InstalledReport
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.patch_report import (
@@ -68,9 +74,11 @@ Record = dict[str, Any]
 _FOR_THE_JOB = (
     "ended", "ended_by_restarts", "rows", "profiles", "has_docker", "has_run_repairs", "failed",
     "leaves_half_installed", "has_no_network", "may_have_changed", "has_updaters",
+    "saved", "saved_files", "refusal",
 )  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
+_OF_DPKG = re.compile(r"([A-Za-z0-9][A-Za-z0-9.+:~-]*)?")
 
 
 @dataclass
@@ -81,6 +89,15 @@ class FailedPackage:
     version: str
     lines: list[str] = field(default_factory=list)
     line: str = ""
+
+
+@dataclass(frozen=True)
+class Saved:
+    """A package that a run was about to replace; the checksum is empty unless its old version is saved."""
+
+    source: str
+    package: ReplacedPackage
+    sha256: str
 
 
 @dataclass
@@ -123,6 +140,10 @@ class Notes:
     leaves_half_installed: bool = False
     has_no_network: bool = False
     may_have_changed: bool = False
+    saved: dict[str, Saved] = field(default_factory=dict)
+    #: For the name and the version of each saved package: the version that is installed.
+    saved_files: dict[tuple[str, str], str] = field(default_factory=dict)
+    refusal: str = ""
 
     def recovered(self) -> "Notes":
         """Return the notes as they are once the services that seemed not to start again have come back."""
@@ -273,6 +294,31 @@ def _warning(notes: Notes, record: Record) -> None:
         notes.cautions.append(Caution(code=code, subject=subject, package=_text(record, "package", NAME), text=text))
 
 
+def _saved(notes: Notes, record: Record) -> None:
+    name, source, old, new, sha256 = words = [
+        _text(record, key, NAME) for key in ("name", "source", "old_version", "version", "sha256")
+    ]
+    if not (name and source and old and all(map(_OF_DPKG.fullmatch, words))):  # they become arguments of a downgrade
+        return
+    package = ReplacedPackage(
+        name=name,
+        old_version=old,
+        version=new,
+        from_distribution=record.get("origin") == "distribution",
+        not_saved="" if record["kind"] == "saved" else _text(record, "why", WORD) or "failed",
+    )
+    notes.saved[name] = Saved(source, package, sha256)
+
+
+def _saved_file(notes: Notes, record: Record) -> None:
+    name, version, installed = (_text(record, key, NAME) for key in ("name", "old_version", "installed"))
+    notes.saved_files[name, version] = installed
+
+
+def _refused(notes: Notes, record: Record) -> None:
+    notes.refusal = _text(record, "text", PATH)
+
+
 def _appliance(notes: Notes, record: Record) -> None:
     notes.appliance = _text(record, "name", WORD)
 
@@ -333,6 +379,10 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "system": _system,
     "warning": _warning,
     "appliance": _appliance,
+    "saved": _saved,
+    "not_saved": _saved,
+    "saved_file": _saved_file,
+    "refused": _refused,
     "docker": _docker,
     "updaters": _updaters,
     "no_network": _no_network,

@@ -9,6 +9,7 @@ a hook or a probe failed after the script  :func:`of_failure`
 dpkg stopped, and the services work        :func:`of_stop`
 its guest went down under the script       :func:`was_interrupted`
 it has tried a rollback                    :func:`of_rollback`
+a downgrade has mended its guest           :func:`of_downgrade`
 it only checked an earlier patch           :func:`of_health_check`
 =========================================  ========================
 
@@ -70,6 +71,8 @@ def said_by_script(run_result: RunResult) -> StepEnd | None:
         return None
     if run_result.outcome is Outcome.BLOCKED:
         return StepEnd.PACKAGES_LOCKED
+    if notes.refusal:
+        return StepEnd.FAILED_UNCHANGED
     if run_result.outcome is Outcome.DISK_FULL and notes.ended == "disk_full":  # it checks that before it installs
         return StepEnd.NO_WAY_BACK
     if notes.has_no_network and run_result.outcome in (Outcome.SCRIPT_FAILED, Outcome.PARTIAL):
@@ -159,6 +162,14 @@ def of_rollback(context: JobContext, *, has_succeeded: bool) -> StepEnd:
     if noted is not None and noted in _AFTER_ROLLBACK:
         return noted
     return StepEnd.ROLLED_BACK if has_succeeded else StepEnd.ROLLBACK_FAILED
+
+
+def of_downgrade(run_result: RunResult) -> StepEnd:
+    """Return the end of a patch whose guest has passed its check after the downgrade of a suspect."""
+    if run_result.outcome in GOOD:
+        return StepEnd.DOWNGRADED
+    has_stopped = run_result.done is not None and bool(note.read(run_result.done.stdout).failed)
+    return StepEnd.INSTALLATION_REPAIRED if has_stopped else StepEnd.FAILED
 
 
 def of_health_check(context: JobContext) -> StepEnd | None:

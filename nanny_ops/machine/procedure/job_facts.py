@@ -11,6 +11,7 @@ from msgspec import UNSET, Struct, UnsetType, field
 
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.dependency import ClientResult, Connection
+from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
@@ -28,6 +29,14 @@ class Failure(Struct, frozen=True):
 
     outcome: Outcome
     reason: str
+
+
+class Breakdown(Struct, frozen=True, kw_only=True):
+    """What the health check has found before a job tries a downgrade."""
+
+    lost: list[ServiceChange]
+    evidence: list[SavedEvidence]
+    suspects: list[Suspect]
 
 
 class LogEnds(Struct, frozen=True):
@@ -258,6 +267,16 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     discarded_seconds: int | None = None
     #: Of an ordered rollback: whether the guest ran before it or is to run after it; None until it begins.
     guest_ran: bool | None = field(name="ran", default=None)
+
+    # Downgrades
+    #: The updates that an order is to take back, or that the job has taken back by itself.
+    downgraded: list[RecentUpdate] = field(default_factory=list)
+    #: Of the latter: its cause, and a sentence on each suspect that was tried in vain.
+    breakdown: Breakdown | None = None
+    downgrades_in_vain: list[str] = field(default_factory=list)
+    #: How often the script was started for that, and the name of the last run that has changed packages.
+    downgrade_runs: int = 0
+    downgrade_output: str = ""
 
     # An ordered reboot
     #: What identifies the boot before it; None until that is read.

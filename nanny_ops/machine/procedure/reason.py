@@ -3,6 +3,7 @@
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure import comparison, hook, probe, protection
 from nanny_ops.machine.procedure.applications import update
+from nanny_ops.machine.procedure.downgrade import automatic
 from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -24,7 +25,7 @@ _OF_END = {
 def of_job(context: JobContext, run_result: RunResult, *, restored: bool) -> str:
     """Add to a reason what is different about the target now, such as a guest that still runs."""
     facts = context.journal.facts
-    words = [run_result.reason]
+    words = [run_result.reason, automatic.summary(context)]
     if run_result.end in _OF_END:
         words.append(_OF_END[run_result.end])
     if not facts.rolled_back:

@@ -40,7 +40,7 @@ def load(context: JobContext, stored: ScriptResult) -> RunResult:
     done = ProcessResult(
         argv=(),
         exit_code=stored.exit_code,
-        stdout=_tail(context.directory / f"{stored.prefix}stdout"),
+        stdout=output_of(context, stored.prefix),
         stderr=_tail(context.directory / f"{stored.prefix}stderr"),
         timed_out=stored.timed_out,
         stopped=stored.stopped,
@@ -49,6 +49,11 @@ def load(context: JobContext, stored: ScriptResult) -> RunResult:
         seconds=stored.seconds,
     )
     return RunResult(stored.outcome, stored.reason, done)
+
+
+def output_of(context: JobContext, prefix: str) -> bytes:
+    """Return the end of what a run of the script has printed."""
+    return _tail(context.directory / f"{prefix}stdout")
 
 
 def _tail(path: Path) -> bytes:

@@ -31,6 +31,7 @@ from nanny_ops.machine.procedure import (
     sight,
 )
 from nanny_ops.machine.procedure.applications import listing, update
+from nanny_ops.machine.procedure.downgrade import automatic, ordered, reporting, saving
 from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
@@ -42,6 +43,7 @@ from nanny_ops.machine.procedure.updaters import step as updater_step
 from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import MAX_PATHS, PatchReport
 from nanny_ops.protocol.probe import STATELESS
@@ -100,7 +102,7 @@ class Workflow:
         elif not self.context.journal.facts.script_begun:
             run_result = self._cut_short()
         else:
-            run_result = self.resume_script() or RunResult(Outcome.UNKNOWN, SCRIPT_LOST)
+            run_result = ordered.judged(self.context, self.resume_script() or RunResult(Outcome.UNKNOWN, SCRIPT_LOST))
             script_record.save(self.context, run_result)
         return self._after(run_result)
 
@@ -115,7 +117,7 @@ class Workflow:
         """Return the report that accompanies the outcome."""
         context, facts = self.context, self.context.journal.facts
         notes = self._notes(run_result).report()
-        return replace(
+        report = replace(
             notes,
             end=facts.end,
             appliance=facts.appliance or notes.appliance,
@@ -152,10 +154,11 @@ class Workflow:
             lock_left=facts.lock_left,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
+        return reporting.with_downgrades(context, report, _output(run_result))
 
     def _notes(self, run_result: RunResult) -> note.Notes:
         """Return the notes of the script; it judges a restart after two seconds, and the watch knows better."""
-        notes = note.read(run_result.done.stdout) if run_result.done else note.Notes()
+        notes = automatic.amended(self.context, note.read(_output(run_result)))
         watch = result.watch(self.context)
         return notes.recovered() if watch and watch.result == "healthy" and not self.context.job.dry_run else notes
 
@@ -167,13 +170,13 @@ class Workflow:
         if not context.journal.facts.was_stopped:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
-            self._pull()
+            self._gather()
         self._step("protect", lambda: protection.protect(context))
         if context.journal.facts.was_stopped:
             self._step("start", lambda: guest_state.start(context))
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
-            self._pull()
+            self._gather()
         guard.note_before(context)
         context.journal.note(ready=True)
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
@@ -186,7 +189,10 @@ class Workflow:
         elif context.plan.probes and (in_dry_run or not context.job.dry_run):
             self._step("baseline", lambda: probe.baseline(context))
 
-    def _pull(self) -> None:
+    def _gather(self) -> None:
+        """Find what the job is to install beside the updates of its script, or in their place."""
+        if (order := self.context.plan.downgrade) is not None:
+            self._step(ordered.STEP, partial(ordered.check, self.context, order))
         if update.is_wanted(self.context):
             self._step(update.PULL, lambda: update.pull_images(self.context))
 
@@ -210,6 +216,7 @@ class Workflow:
 
         def work() -> str:
             run_result = self.run_script(lambda: self.context.journal.note(script_begun=True))
+            run_result = ordered.judged(self.context, run_result)
             run_results.append(run_result)
             script_record.save(self.context, run_result)
             if run_result.outcome not in GOOD:
@@ -227,6 +234,7 @@ class Workflow:
     def _after(self, run_result: RunResult) -> RunResult:
         """Run the steps after the script, whatever its outcome, and return the final result."""
         context = self.context
+        saving.remember(context, _output(run_result))
         run_result = self._update_applications(run_result)
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
@@ -279,7 +287,7 @@ class Workflow:
 
     def _compare(self, run_result: RunResult) -> None:
         context = self.context
-        stdout = run_result.done.stdout if run_result.done else b""
+        stdout = _output(run_result)
         is_in_sight = not context.journal.facts.out_of_sight
         comparison.conclude(context, stdout, changed=is_in_sight and self._can_be_checked(run_result))
         if run_result.done is None or run_result.outcome in UNREACHABLE:
@@ -347,20 +355,38 @@ class Workflow:
         return replace(failure, reason=f"{why} {failure.reason}") if failure else RunResult(outcome, why)
 
     def _conclude(self, run_result: RunResult, failure: RunResult | None) -> RunResult:
-        """Return the result of a change. This is where a job decides on its rollback."""
+        """Return the result of a change. This is where a job decides on its way back."""
         if failure is None:
             return self._recovered(run_result)
         end = ending.of_failure(failure)
         if step_end.is_broken(end) and updater_results.has_run(self.context):
             self.context.remember(suspects=updater_suspects.after_failure(self.context.journal.facts))
         outside = guard.obstacle(self.context)
-        if step_end.follows(end) is Next.ROLL_BACK and rollback.possible(self.context) and not outside:
-            return self._roll_back(run_result, failure)
-        words = [failure.reason, outside]
-        words.append(f"The script: {run_result.reason}" if failure.reason else run_result.reason)
-        # A script that has failed itself keeps its outcome, which says more.
-        worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result
-        return replace(run_result, outcome=worse.outcome, reason=" ".join(filter(None, words)), end=end)
+        ways = []
+        if step_end.follows(end) is Next.ROLL_BACK:
+            ways = rollback.ways_back(self.context, has_outside_changes=bool(outside))
+        if Way.ROLLBACK in ways:
+            left = self._roll_back(run_result, failure)
+            if Way.DOWNGRADE not in ways or not rollback.has_changed_nothing(self.context):
+                return left
+        else:
+            left = _left_broken(run_result, replace(failure, end=end), outside)
+        if Way.DOWNGRADE in ways and (mended := self._downgrade(run_result, failure)):
+            return mended
+        return left
+
+    def _downgrade(self, run_result: RunResult, failure: RunResult) -> RunResult | None:
+        """Return the result of a patch whose guest a downgrade has mended; else None."""
+        context = self.context
+        # Only the probes can be asked again; a hook, an image or an updater has failed for good.
+        checked = context.journal.ended("probe")
+        if checked is None or checked.outcome != "failed" or _failure_of_applications(context):
+            return None
+        if not automatic.mends(context, _output(run_result)):
+            return None
+        run_result = self._recovered(run_result)
+        script = "" if run_result.outcome in GOOD else f" The script: {run_result.reason}"
+        return replace(run_result, reason=failure.reason + script, end=ending.of_downgrade(run_result))
 
     def _recovered(self, run_result: RunResult) -> RunResult:
         """Return a success for a script that was partial only by services which the watch has seen come back."""
@@ -403,6 +429,13 @@ class Workflow:
             context.attempt("release", lambda: protection.release(context, needless=needless))
 
 
+def script_options(context: JobContext) -> list[str]:
+    """Return the options that the job itself gives its script. Raises StepFailed, OSError."""
+    if context.plan.downgrade is not None:
+        return ordered.begin(context, context.plan.downgrade)
+    return [*repair_options(context), *saving.options(context)]
+
+
 def repair_options(context: JobContext) -> list[str]:
     """Return the option with which the script puts back the earlier version of a package that it cannot install.
 
@@ -410,6 +443,18 @@ def repair_options(context: JobContext) -> list[str]:
     """
     is_offered = PUT_BACK_MARK in context.job.script and not context.job.dry_run
     return ["--put-back"] if is_offered and rollback.possible(context) else []
+
+
+def _left_broken(run_result: RunResult, failure: RunResult, obstacle: str) -> RunResult:
+    words = [failure.reason, obstacle]
+    words.append(f"The script: {run_result.reason}" if failure.reason else run_result.reason)
+    # A script that has failed itself keeps its outcome, which says more.
+    worse = failure if run_result.outcome in CHANGED or failure.outcome is Outcome.CANCELLED else run_result
+    return replace(run_result, outcome=worse.outcome, reason=" ".join(filter(None, words)), end=failure.end)
+
+
+def _output(run_result: RunResult) -> bytes:
+    return run_result.done.stdout if run_result.done else b""
 
 
 def _failure_of_applications(context: JobContext) -> tuple[Outcome, str] | None:

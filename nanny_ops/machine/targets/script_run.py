@@ -336,10 +336,10 @@ def evaluate(
 
 def describe(count: int, notes: note.Notes) -> str:
     """Return the reason of a run that has succeeded with so many changes."""
-    return " ".join([_summary(count, notes.left), *_restarts(notes)])
+    return " ".join([_summary(count, notes.left), *describe_restarts(notes)])
 
 
-def _restarts(notes: note.Notes) -> list[str]:
+def describe_restarts(notes: note.Notes) -> list[str]:
     """Name the services that were restarted, and those that were left though a restart was ordered."""
     left = [service.describe() for service in notes.stale if service.why]
     return [

@@ -17,6 +17,8 @@ class StepEnd(StrEnum):
 
     #: The step did its work, and the target is as healthy as before, as far as the step has looked.
     DONE = "done"
+    #: The patch broke a guest that could not be rolled back. Without one update, it has passed its check again.
+    DOWNGRADED = "downgraded"
 
     # The step has changed nothing.
     #: Somebody cancelled the order before it began.
@@ -124,7 +126,7 @@ class Next(Enum):
     RETRY = auto()
     #: Order a health check on the node that has the guest; its end decides.
     CHECK = auto()
-    #: Go back to the snapshot. Without one, or if the terms forbid it, the target has failed.
+    #: Take the first way back that ``way_back.py`` names. Without one, the target has failed.
     ROLL_BACK = auto()
     #: End the target as skipped, which is no failure.
     SKIP = auto()
@@ -143,6 +145,7 @@ class Row(NamedTuple):
 
 TABLE: dict[StepEnd, Row] = {
     StepEnd.DONE: Row(Change.SOUND, Next.GO_ON),
+    StepEnd.DOWNGRADED: Row(Change.SOUND, Next.GO_ON),
     # These say nothing against the updates, so none may halt a rollout.
     StepEnd.CANCELLED: Row(Change.NOTHING, Next.SKIP),
     StepEnd.OUT_OF_TIME: Row(Change.NOTHING, Next.REPEAT),

@@ -16,7 +16,9 @@ from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
 from nanny_ops.protocol.agents.feature import UNDO_LOSSES
+from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.search import MAX_DOWNTIME_MINUTES, SearchRecord
 
 #: The time that a try on a clone is given at least; the guest's earlier patches say little about two boots of a clone.
@@ -136,7 +138,7 @@ def has_way_back(run: Run, target: Target) -> bool:
     rounds = (*target.orders.rounds, progress.failed_round(run, target))
     reports = (verification.report_of(run, one.patch) for one in rounds)
     has_snapshot = any(report.protection and report.protection.kind == "snapshot" for report in reports)
-    return has_snapshot and run.request.policy.rollback == "auto"
+    return Way.ROLLBACK in way_back.of(run.request.policy, has_snapshot=has_snapshot)
 
 
 def _looks_for_intake(run: Run, record: SearchRecord) -> bool:

@@ -19,7 +19,8 @@ from nanny_ops.control.rollouts.store import wait_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.tries import progress
 from nanny_ops.protocol.agents.feature import CLONE_ONLY, UNDO_LOSSES
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import target_key, way_back
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.search import Try, TryResult
@@ -61,7 +62,8 @@ def left_for_clones(run: Run, target: Target, patch: StoredOrder) -> list[Versio
         return []
     # If the clones show nothing, the guest must be able to get further tries, or no run would ever try the suspects.
     has_snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
-    return versions if has_snapshot and run.request.policy.rollback == "auto" and supports(agent, UNDO_LOSSES) else []
+    ways = way_back.of(run.request.policy, has_snapshot=has_snapshot)
+    return versions if Way.ROLLBACK in ways and supports(agent, UNDO_LOSSES) else []
 
 
 def resume(run: Run, target: Target, patch: StoredOrder) -> None:

@@ -63,7 +63,7 @@ def test_an_edited_policy_keeps_its_other_lines_its_comments_and_its_mode(run: R
     file.write_text(EDITED)
     file.chmod(0o640)
     assert run("allow", *POLICY_FEATURES, "--yes")[0] == 0
-    assert [line for line in file.read_text().splitlines()[:-3] if line] == [
+    assert [line for line in file.read_text().splitlines()[:-4] if line] == [
         "# images = true was too early",
         'Operations = [  # "release-upgrade" later',
         "  'patch',  # ] every night",
@@ -76,7 +76,8 @@ def test_an_edited_policy_keeps_its_other_lines_its_comments_and_its_mode(run: R
     assert run("withdraw", *POLICY_FEATURES, "--yes")[0] == 0
     assert (
         file.read_text()
-        == EDITED.replace('"off"', "false") + "\nupdaters = false\nrehearsals = false\nbind_snapshots = false\n"
+        == EDITED.replace('"off"', "false")
+        + "\nupdaters = false\nrehearsals = false\nbind_snapshots = false\nhost_downgrades = false\n"
     )
     assert (file.stat().st_mode & 0o777, len(list(file.parent.glob(".policy*")))) == (0o640, 0)
 

@@ -109,6 +109,10 @@ options:
     description: With the probe C(services), save each replaced package for 14 days, for a downgrade. On by default.
     type: bool
     version_added: 0.7.0
+  auto_downgrade:
+    description: Downgrade the likely suspect of a broken guest that cannot be rolled back. A new careful schedule does.
+    type: bool
+    version_added: 0.7.0
   portainer_stacks:
     description: With C(update_images), also update the stacks of Portainer. A new careful schedule does so.
     type: bool

@@ -55,6 +55,7 @@ TERMS = {
     "keep_backups": {"type": "bool"},
     "undo_losses": {"type": "bool"},
     "save_packages": {"type": "bool"},
+    "auto_downgrade": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},

@@ -1,0 +1,56 @@
+"""The options with which the script installs saved packages, and restarts the services that use them."""
+
+import signal
+from collections.abc import Iterable, Sequence
+
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.downgrade.record import Entry
+from nanny_ops.machine.procedure.health import baseline as health_baseline
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.activity.databases import DATABASE
+from nanny_ops.machine.procedure.health.unit import Unit
+from nanny_ops.machine.procedure.job_context import JobContext
+
+#: Services of which it is asked what they use.
+MAX_SERVICES = 60
+#: Programs of Java, among others, count as failed after an admin has stopped them.
+_STOPPED = (128 + signal.SIGTERM, 128 + signal.SIGINT)
+
+
+def to_install(context: JobContext, entries: Sequence[Entry], lost: Iterable[str] = ()) -> list[str]:
+    """Return the options that take updates back; ``lost`` are services that this job has seen fail."""
+    options = [
+        f"--downgrade={one.name}={one.version}={one.old_version}={entry.checksums.get(one.name, '')}"
+        for entry in entries
+        for one in entry.update.packages
+    ]
+    if "--restart-services" in context.job.argv and (names := sorted({*lost, *_to_restart(context, entries)})):
+        options.append("--restart-also=" + ",".join(names))
+    return options
+
+
+def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
+    """Return the services that need the old versions, though they have no replaced file open.
+
+    Those are the failed ones, and those whose interpreter has read a module. The script restarts no job among them.
+    """
+    baseline = health_baseline.of_job(context)
+    units = [unit for unit in baseline.before.units.values() if unit.is_service] if baseline else []
+    failed = [unit.name for unit in units if _has_failed(unit)]
+    # A database has its code mapped, so the script knows best whether it needs a restart.
+    running = [unit.name for unit in units if unit.sub == "running" and not DATABASE.search(unit.name)]
+    packages = {package.name.partition(":")[0] for entry in entries for package in entry.update.packages}
+    ran_before = {name for entry in entries for name in entry.services}
+    found = [name for name in failed if name in ran_before]
+    query = shell.query("uses", "0", *[*failed, *running][:MAX_SERVICES], seconds=60, max_output=400_000)
+    (answer,) = target_query.run_queries(context.target, [query])
+    for row in answer.output.splitlines():
+        match row.split():
+            case [name, why, package, _] if package in packages:
+                if name in failed or (name in running and why != "called"):
+                    found.append(name)
+    return found
+
+
+def _has_failed(unit: Unit) -> bool:
+    return (unit.active == "failed" or unit.sub == "auto-restart") and unit.exit_status not in _STOPPED

@@ -1,0 +1,139 @@
+"""The node's own record of what its patches have replaced. Only root writes it, and only it can allow a downgrade.
+
+An entry says what happened, not what is installed: a rollback may undo a patch, or a downgrade, at any time. So each
+question comes with the versions that the target has now.
+
+In a cluster, a guest's record is also kept in the private folder of the cluster file system. It so follows a migration
+without passing through the control plane.
+"""
+
+import contextlib
+import zlib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from pathlib import Path
+from typing import Self
+
+import msgspec
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.proxmox import quorum
+from nanny_ops.machine.system import atomic_file
+from nanny_ops.machine.trust.policy import HOST
+from nanny_ops.protocol.downgrade import MAX_UPDATES, SAVED_FOR, RecentUpdate
+
+#: Below the state directory, and below the cluster file system.
+FOLDER, SHARED_FOLDER = "recent-updates", "priv/nanny-ops-recent-updates"
+#: Bytes of a shared file. A guest writes its own package lists, and all of the cluster file system has only 128 MiB.
+MAX_SHARED = 128 * 1024
+
+
+@dataclass(frozen=True, kw_only=True)
+class Entry:
+    """One update, with what only the node needs to know of it."""
+
+    update: RecentUpdate
+    #: The SHA-256 of each saved package, by its name.
+    checksums: dict[str, str] = field(default_factory=dict)
+    #: What tells the target from a later guest with its VMID; see ``Profile.system``.
+    system: str = ""
+    #: The services that ran before the patch.
+    services: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class _Content:
+    #: Counts the changes, so that the newer of two copies is known without comparing the clocks of nodes.
+    serial: int = 0
+    entries: list[Entry] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Record:
+    """The record of one target: its file on this node, and the copy that a cluster shares."""
+
+    own: Path
+    shared: Path | None = None
+
+    @classmethod
+    def of(cls, context: JobContext) -> Self:
+        """Return the record of a job's target."""
+        vmid, jobs_dir, pmxcfs = context.job.vmid, context.directory.parent, context.pmxcfs
+        own = jobs_dir.parent / FOLDER / (HOST if vmid is None else str(vmid))
+        with contextlib.suppress(MachineError):  # the context of a job without a plan has only the usual path
+            if credentials := access.read(jobs_dir):
+                pmxcfs = credentials.pmxcfs
+        if vmid is None or quorum.of_files(pmxcfs) is None:
+            return cls(own)
+        return cls(own, pmxcfs / SHARED_FOLDER / str(vmid))
+
+    def read(self) -> list[Entry]:
+        """Return the entries, the newest first. Raises OSError."""
+        return self._newest().entries
+
+    def add(self, entries: Sequence[Entry], now: datetime) -> None:
+        """Add the updates of a patch, once, and drop those that have expired. Raises OSError."""
+        patches = {entry.update.patch_id for entry in entries}
+        kept = [one for one in self.read() if one.update.is_recent(now) and one.update.patch_id not in patches]
+        self._write([*entries, *kept])
+
+    def forget_earlier(self, updates: Iterable[RecentUpdate]) -> None:
+        """Drop the updates that lead to the old versions of these, so that there is one step back. Raises OSError."""
+        restored = {(package.name, package.old_version) for update in updates for package in update.packages}
+        entries = self.read()
+        kept = [one for one in entries if restored.isdisjoint((new.name, new.version) for new in one.update.packages)]
+        if kept != entries:
+            self._write(kept)
+
+    def _newest(self) -> _Content:
+        return max((_read(path) for path in (self.own, self.shared) if path), key=lambda content: content.serial)
+
+    def _write(self, entries: list[Entry]) -> None:
+        packed = zlib.compress(msgspec.json.encode(_Content(self._newest().serial + 1, entries[:MAX_UPDATES])))
+        _place(self.own, packed)
+        if self.shared is not None and len(packed) <= MAX_SHARED:
+            _place(self.shared, packed)
+        elif self.shared is not None:
+            self.shared.unlink(missing_ok=True)
+
+
+def still_installed(
+    entries: Iterable[Entry], versions: Mapping[str, str], *, is_unfinished: bool = False
+) -> list[Entry]:
+    """Return the updates that a target still has, each package in its newest one only.
+
+    In ``versions`` an empty one means that a package is not installed, and a missing one that nothing is known. While
+    dpkg ``is_unfinished``, an old version may be that of a downgrade which was killed, and has to be ordered again.
+    """
+    found, taken = [], set[str]()
+    for entry in entries:
+        now = {one.name: versions.get(one.name, one.version) for one in entry.update.packages}
+        packages = [one for one in entry.update.packages if now[one.name] or not one.version]  # an admin removes some
+        has_new = is_unfinished or any(one.version and now[one.name] == one.version for one in packages)
+        has_other = any(now[one.name] not in (one.version, one.old_version) for one in packages)
+        if packages and has_new and not has_other and taken.isdisjoint(now):
+            found.append(replace(entry, update=replace(entry.update, packages=packages)))
+            taken.update(now)
+    return found
+
+
+def _read(path: Path) -> _Content:
+    """Read one copy; a damaged one allows nothing, and the next patch replaces it. Raises OSError."""
+    try:
+        return msgspec.json.decode(zlib.decompress(path.read_bytes()), type=_Content)
+    except (FileNotFoundError, zlib.error, msgspec.DecodeError):
+        return _Content()
+
+
+def _place(path: Path, content: bytes) -> None:
+    """Write one copy, and remove those of other targets whose updates have all expired."""
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    atomic_file.replace(path, content)
+    oldest = path.stat().st_mtime - SAVED_FOR.total_seconds()
+    for other in path.parent.iterdir():
+        with contextlib.suppress(FileNotFoundError):  # the job of another target is at work too
+            if other.stat().st_mtime < oldest:
+                other.unlink()

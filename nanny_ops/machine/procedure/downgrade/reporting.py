@@ -1,0 +1,46 @@
+"""What saved packages and downgrades add to the report and the package list of a job."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from nanny_ops.machine.procedure.downgrade import automatic, saving
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.targets.script_run import packages_or_none
+from nanny_ops.protocol.downgrade import ACTION, RecentUpdate
+from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
+
+
+def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> PatchReport:
+    """Return a report with what is not saved, what was downgraded, and what can be; ``stdout`` is the script's."""
+    cautions = saving.cautions(context, stdout)
+    watch, breakdown = report.watch, context.journal.facts.breakdown
+    if watch is not None and breakdown is not None and context.journal.facts.downgraded:
+        watch = replace(watch, lost=breakdown.lost[:MAX_STEPS])
+    return replace(
+        report,
+        watch=watch,
+        recent_updates=saving.recent_updates(context, automatic.last_output(context) or stdout),
+        downgraded=_downgraded(context, stdout),
+        cautions=[*report.cautions, *cautions][:MAX_STEPS],
+        notes=[*report.notes, *(caution.text for caution in cautions)][:MAX_STEPS],
+    )
+
+
+def packages(context: JobContext, changes: Sequence[PackageChange]) -> list[PackageChange]:
+    """Return the changes of the script as they have stayed; to the script, any other version is an upgrade."""
+    if context.plan.downgrade is not None:
+        return [replace(one, action=ACTION, security=None) if one.action == "upgrade" else one for one in changes]
+    names = {package.name for update in context.journal.facts.downgraded for package in update.packages}
+    return [one for one in changes if one.name not in names]
+
+
+def _downgraded(context: JobContext, stdout: bytes) -> list[RecentUpdate]:
+    facts = context.journal.facts
+    if facts.rolled_back:
+        return []
+    if context.plan.downgrade is None or facts.script_outcome in GOOD:
+        return facts.downgraded
+    changes = packages_or_none(stdout) or ()
+    return [update for update in facts.downgraded if any(update.has(change.name) for change in changes)]

@@ -1,0 +1,41 @@
+"""What a job may have of saved packages and downgrades.
+
+The daemon asks so that it can refuse early, and the helper asks again, since it does not trust the daemon.
+"""
+
+from dataclasses import replace
+
+from nanny_ops.machine.interface.plan import HookScript
+from nanny_ops.machine.interface.verbs import ScriptJob
+from nanny_ops.machine.trust.policy import HOST, Policy, report
+from nanny_ops.protocol.agents.policy import refuses_downgrade
+
+#: The line by which a script says that it has the option ``--downgrade``.
+MARK = b"\n# nanny-ops: downgrade\n"
+#: Only the job itself gives a script these. A signature covers no arguments, so that holds under every policy.
+_OF_THE_JOB = ("--downgrade", "--save-packages")
+
+
+def refusal(policy: Policy, job: ScriptJob) -> str:
+    """Return why a job may not downgrade as it asks to; empty if it may, or asks for no downgrade."""
+    plan = job.plan
+    scripts: list[ScriptJob | HookScript] = [job, *(plan.hooks if plan else ())]
+    for script in scripts:
+        if MARK in script.script and any(argument.startswith(_OF_THE_JOB) for argument in script.argv):
+            return "An order cannot give a script --downgrade or --save-packages; use 'nanny-ops patch downgrade'."
+    if plan is None or plan.downgrade is None:
+        return ""
+    has_applications = (job.images and job.images.update) or (job.updaters and job.updaters.run)
+    if has_applications or plan.rehearse or plan.release_upgrade:
+        return "A downgrade is not rehearsed, and updates nothing."
+    return refuses_downgrade(report(policy, ""), HOST if job.vmid is None else str(job.vmid))
+
+
+def bounded(job: ScriptJob, policy: Policy) -> ScriptJob:
+    """Return a job that saves packages only where they may go back.
+
+    A downgrade records nothing, or the record would allow a further change.
+    """
+    if job.plan is None or (policy.downgrades and job.plan.downgrade is None and job.plan.release_upgrade is None):
+        return job
+    return replace(job, plan=replace(job.plan, save_packages=False, auto_downgrade=False))
