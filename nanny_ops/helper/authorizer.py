@@ -286,6 +286,8 @@ class Authorizer:
         except SettingsError as error:
             raise _refusal(error.message) from error
         self._permit_script(job, policy)
+        if job.plan is not None and job.plan.downgrade is not None:  # a signature of the script does not cover that
+            self._permit_unsigned(RollbackJob.kind)
         job = carried_baseline.bounded(job, policy, self.now())
         job = client_check.bounded(job, policy, self.now())
         job = downgrade.bounded(job, policy)

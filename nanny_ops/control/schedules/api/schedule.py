@@ -209,7 +209,7 @@ async def replace_schedule(
     `changes` in the answer says what it alters, such as the guests that are patched now and were not before.
 
     `policy.keep_backups` keeps its value if left out. So do `halt_on`, `after_failure`, `recheck_minutes`,
-    `max_rollbacks`, `policy.undo_losses` and `policy.portainer_stacks`, unless
+    `max_rollbacks`, `policy.undo_losses`, `policy.auto_downgrade` and `policy.portainer_stacks`, unless
     ``careful`` is true and gives the schedule other careful defaults that it lacked. So does a field that is newer
     than the client; for a program that names no release, that is each field since 0.5.0, such as `policy.run_updaters`.
     """

@@ -183,10 +183,11 @@ def _reversed(entry: Entry, back: note.Notes) -> Entry | None:
 
 
 def _named(context: JobContext, suspects: list[Suspect]) -> list[Suspect]:
-    """Return the suspects: only the downgraded packages if the guest is healthy without them."""
+    """Return the suspects: only the downgraded packages if the failure has ended without them."""
     watch = result.watch(context)
+    is_unknown = watch is not None and watch.result == "unknown"
     packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.version]
-    if not packages or watch is None or watch.result != "healthy" or probe.newly_unhealthy(context, context.probes):
+    if not packages or is_unknown or probe.newly_unhealthy(context, context.probes):
         return suspects
     order = [one.name for one in (*suspects, *packages)]
     packages.sort(key=lambda one: order.index(one.name))
