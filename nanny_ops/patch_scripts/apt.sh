@@ -6,12 +6,14 @@
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #          [--download-only | --no-refresh] [--put-back] [--node=a,b]
+#          [--save-packages[=KIB]] [--downgrade=NAME=FROM=TO=SHA256,...]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a private directory and does not change the system. Excluded
 # packages are pinned in a temporary preferences file, not held, so a crash leaves nothing behind. Existing holds stay.
 # Exit codes: 0 done, 2 wrong arguments, 3 another system, 4 done in part, 5 another program holds a lock, 6 dpkg was
-# interrupted before or dependencies are not met, 7 not enough disk space, 8 halted for --versions, 100 apt-get failed; the list is always printed,
+# interrupted before or dependencies are not met, 7 not enough disk space, 8 halted for --versions, 9 downgrade refused,
+# 100 apt-get failed; the list is always printed,
 # and the last line of stderr is the reason. If a repository or a package is not available, the others are upgraded all the
 # same, and the exit code is 4.
 self=apt.sh
@@ -43,6 +45,11 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
+. "${0%/*}/apt_repack.sh"
+. "${0%/*}/apt_origin.sh"
+. "${0%/*}/apt_saved.sh"
+. "${0%/*}/apt_save.sh"
+. "${0%/*}/apt_downgrade.sh"
 . "${0%/*}/apt_stop.sh"
 . "${0%/*}/apt_inventory.sh"
 . "${0%/*}/apt_report.sh"
@@ -68,11 +75,17 @@ for word in "$@"; do
         --download-only) download_only=true ;;
         --no-refresh) no_refresh=true ;;
         --put-back) may_put_back=true ;;
+        --save-packages) saving=true ;;
+        --save-packages=*)
+            saving=true storage_budget=${word#*=}
+            case $storage_budget in '' | *[!0-9]* | 0?* | ????????????????*) fail 2 "--save-packages takes a number of KiB." ;; esac ;;
+        --downgrade=*) downgrades="$downgrades,${word#*=}" ;;
         *) set -- "$@" "$word" ;;
     esac
 done
 options "$@"
-! $download_only || repair=false
+[ -z "$downgrades" ] || check_downgrade_option
+! $download_only || repair=false saving=false
 serves debian ubuntu devuan
 for program in apt-get apt apt-mark apt-config dpkg-query awk sed grep mktemp; do
     command -v "$program" >/dev/null 2>&1 || fail 3 "$program is not installed; this script supports $family."
@@ -121,6 +134,7 @@ meant "$only" >"$work/only"
 : >"$work/asking" # packages that would ask about a configuration file and are held back for it
 : >"$work/barred" # name, version, why: what could not be fetched or unpacked in this run; "failed" where it was dpkg
 : >"$work/stuck"
+: >"$work/used-sets" # of saved packages; this run does not remove them
 : >"$work/versions"
 prepare_limit
 : >"$work/planned" # every plan of this run
@@ -150,6 +164,8 @@ if [ -n "$product" ] && ! $dist_upgrade; then
     dist_upgrade=true
 fi
 
+[ -z "$downgrades" ] || run_downgrade
+expire_saved
 check_damage
 if $no_refresh; then use_present_indexes; else read_indexes; fi
 recall
@@ -183,7 +199,9 @@ if [ -s "$work/plan" ]; then
 fi
 [ -s "$work/plan" ] || no_changes
 close_cache
+give_way "$work/plan"
 check_room "$work/plan"
+save_packages "$work/plan"
 ! $dry_run || finish "$work/plan"
 begin_downloads "$archives"
 ! $download_only || download_plan
@@ -194,10 +212,7 @@ fi
 
 # Naming a package marks it as manually installed; restore the mark of automatic ones, and of apt's additions.
 automatic >"$work/auto-before"
-# If the script is stopped early, it still reports the changes so far.
-trap 'stopped=129' HUP
-trap 'stopped=130' INT
-trap 'stopped=143' TERM
+report_when_stopped
 carry_out
 record_archives "$work/planned"
 automatic >"$work/auto-after"

@@ -23,8 +23,18 @@ own_pins() {
         ($1 in withheld) && !((bare($1) "=" $3) in tested) { bar() }' "$work/tested" "$work/withheld" "$work/versions"
 }
 
+# This file keeps a version that was taken back from the target's own updates. For a patch the control plane holds that
+# version, and an administrator may release it there; so apt gets a folder with all other preferences.
+downgrade_pins=00-nanny-ops-downgrades
+without_downgrade_pins() {
+    [ -f "${preference_parts:-}/$downgrade_pins" ] && mkdir -p "$work/preferences.d" || return 0
+    ln -s -f "$preference_parts"/* "$work/preferences.d/" && rm "$work/preferences.d/$downgrade_pins" &&
+        echo "Dir::Etc::preferencesparts \"$work/preferences.d\";"
+}
+
 write_configuration() {
     {
+        without_downgrade_pins
         echo 'APT::Update::Error-Mode "any";'
         echo 'Dpkg::Options { "--force-confdef"; "--force-confold"; };'
         echo 'Dpkg::Use-Pty "false";'

@@ -66,6 +66,13 @@ attempt() { # arguments for apt-get; its exit code is in "code"
     done
 }
 
+# If the script is stopped from now on, it still reports the changes so far.
+report_when_stopped() {
+    trap 'stopped=129' HUP
+    trap 'stopped=130' INT
+    trap 'stopped=143' TERM
+}
+
 # Install the plan. A version that cannot be downloaded or unpacked is barred, and the rest is planned again. Afterwards
 # $work/barred lists such versions, "trouble" says why dpkg failed, and $work/failed has the notes on those packages.
 carry_out() {
@@ -103,6 +110,7 @@ carry_out() {
         if [ ! -s "$work/more" ] || ! another_plan; then return; fi
         [ -s "$work/plan" ] || { code=0 && return; }
         echo "Continuing without: $(cut -f 1 "$work/more" | tr '\n' ' ')"
+        save_packages "$work/plan" # it may have other versions
     done
 }
 # shellcheck disable=SC2030 # view_lost is set for this plan only

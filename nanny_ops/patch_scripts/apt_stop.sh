@@ -50,31 +50,26 @@ restore_earlier() {
     ! cut -f 1 "$work/stuck" | grep -q -x -F -f "$work/back" || return 1 # its earlier version has failed too
     plan_way_back || { with_same_source && plan_way_back; } || return 1
     note changed
-    echo "Putting back: $(join ' ' <"$work/way-back")"
-    cat "$work/back" >>"$work/named"
-    set --
-    while read -r word; do set -- "$@" "$word"; done <"$work/way-back"
-    attempt -o=APT::Get::allow-downgrades=true --no-install-recommends install "$@"
+    echo "Putting back: $(cut -f 2 "$work/way-back" | join ' ')"
+    install_way_back
     ! has_new_damage || return 1
     # A package that was only unpacked has not failed; the next plan leaves it for lack of the one that has.
     awk -F '\t' '$3 !~ / unpacked$/ { print $1 "\t" $2 "\tits installation failed\tfailed" }' "$work/unfinished" >>"$work/more"
 }
-# Write the arguments for apt-get that undo the packages in $work/back; true if apt-get would change no others for that.
+# Write $work/way-back for the packages in $work/back; true if apt-get would change no others for that.
 plan_way_back() {
     awk -F '\t' 'FILENAME == ARGV[1] { back[$1] = 1; next } FILENAME == ARGV[2] { old[$1] = $2; next }
         ($1 in back) && old[$1] "" != $2 "" { print $1, old[$1] }' "$work/back" "$work/before" "$work/known" |
-        while read -r name old; do earlier_version "$name" "$old"; done >"$work/way-back"
+        while read -r name old; do printf '%s\t%s\t%s\n' "$name" "$(earlier_version "$name" "$old")" "$old"; done >"$work/way-back"
     [ -s "$work/way-back" ] || return 1 # a trigger of an unchanged package has failed
-    set --
-    while read -r word; do set -- "$@" "$word"; done <"$work/way-back"
-    apt -s -o=APT::Get::allow-downgrades=true --no-install-recommends install "$@" >"$work/simulation" 2>&1 || return 1
-    ! simulated "$work/simulation" | cut -f 1 | grep -q -v -x -F -f "$work/back"
+    simulate_way_back
 }
 earlier_version() { # name, version; a package without one is new, and is removed
     [ -n "$2" ] || { echo "$1-" && return; }
+    intact_file "$1" "$2" && return
     architecture=$native
     case $1 in *:*) architecture=${1#*:} ;; esac
-    # Repositories drop a version when it is replaced, but apt's own archive may still have it.
+    # A patch that saves no packages depends on apt's own archive, or on a repository that has not dropped the version.
     stem=$archives${1%%:*}_$(printf '%s' "$2" | sed 's/:/%3a/')
     for file in "${stem}_$architecture.deb" "${stem}_all.deb"; do
         [ ! -f "$file" ] || { echo "$file" && return; }
@@ -83,12 +78,13 @@ earlier_version() { # name, version; a package without one is new, and is remove
 }
 # Add the changed packages of the same sources to $work/back, since these mostly need each other in the same version.
 with_same_source() {
-    dpkg-query -W -f='${binary:Package}\t${Version}\t${source:Package}\t${Status}\n' | sed "s/^\([^$tab]*\):$native$tab/\1$tab/" >"$work/sources"
+    package_sources >"$work/sources"
     awk -F '\t' 'FILENAME == ARGV[1] { back[$1] = 1; next } FILENAME == ARGV[2] { old[$1] = $2; next }
-        { name[++count] = $1; source[$1] = $3; changed[$1] = $4 ~ / installed$/ && old[$1] "" != $2 "" }
-        $1 in back { wanted[$3] = 1 }
+        FILENAME == ARGV[3] { changed[$1] = $3 ~ / installed$/ && old[$1] "" != $2 ""; next }
+        { name[++count] = $1; source[$1] = $2 }
+        $1 in back { wanted[$2] = 1 }
         END { for (i = 1; i <= count; i++) if (changed[name[i]] && (source[name[i]] in wanted)) print name[i] }
-    ' "$work/back" "$work/before" "$work/sources" >"$work/siblings"
+    ' "$work/back" "$work/before" "$work/known" "$work/sources" >"$work/siblings"
     [ -s "$work/siblings" ] && cat "$work/siblings" >>"$work/back"
 }
 

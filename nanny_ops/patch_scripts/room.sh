@@ -25,10 +25,14 @@ room_on() { # folder, df option: free, size and mount point of its file system
     df -P "$2" "$root$1" 2>/dev/null | awk 'END { if ($2 ~ /^[0-9]+$/ && $4 ~ /^-?[0-9]+$/) print $4, $2, $6 }'
 }
 
+# KiB below /var/cache that an apply would free first; a dry run sets it.
+reclaimable=0
 lacks_room() { # folder, KiB, for what
     # shellcheck disable=SC2046 # three words
     set -- "$@" $(room_on "$1" -k)
-    if [ $# -eq 6 ] && [ "$4" -lt "$2" ]; then echo "$6 has $(($4 / 1024)) MiB left, but $((($2 + 1023) / 1024)) MiB are required for $3"; fi
+    [ $# -eq 6 ] || return 0
+    if [ "$reclaimable" -gt 0 ] && [ "$6" = "$(room_on /var/cache -k | cut -d ' ' -f 3)" ]; then set -- "$1" "$2" "$3" $(($4 + reclaimable)) "$5" "$6"; fi
+    if [ "$4" -lt "$2" ]; then echo "$6 has $(($4 / 1024)) MiB left, but $((($2 + 1023) / 1024)) MiB are required for $3"; fi
 }
 
 read_only() { # folder: its file system cannot be written, and no hook of a manager changes that
@@ -48,9 +52,10 @@ boot_needed() { # initramfs images, kernels: KiB, assuming each is as large as t
 }
 
 # A thin pool or a snapshot keeps the blocks of replaced files, so all that is written counts, and 256 MiB for the other guests.
+storage_reserve=262144
 storage_lacks_room() { # KiB that are written
     case ${storage_free:-} in '' | *[!0-9]*) return 0 ;; esac
-    set -- $(($1 + 262144))
+    set -- $(($1 + storage_reserve))
     if [ "$storage_free" -lt "$1" ]; then echo "the guest's storage has $((storage_free / 1024)) MiB left, but $((($1 + 1023) / 1024)) MiB are required"; fi
 }
 

@@ -202,6 +202,7 @@ restart_service() { # name
     elif service_among "$1" "$reloaded"; then
         set -- systemctl try-reload-or-restart -- "$1"
     elif [ "$(unit_property "$1" ActiveState)" = failed ]; then # it ran a moment ago, until what it needs was restarted
+        if ${starts_failed:-false}; then systemctl reset-failed -- "$1" </dev/null; fi # it may have reached its limit of starts
         set -- systemctl restart -- "$1"
     else
         set -- systemctl try-restart -- "$1"
@@ -244,7 +245,11 @@ named_services() {
         # The restart of these would take along what is no service, such as all virtual machines of a node.
         case $name in *.slice | *.scope | *.target | *.mount | *.automount | *.swap | *.device | *.socket | *.timer | *.path) continue ;; esac
         ! grep -q -x -F -e "$name" "$work/stale" || continue
-        [ ! -d "$root/run/systemd/system" ] || [ "$(unit_property "$name" ActiveState)" = active ] || continue
+        [ ! -d "$root/run/systemd/system" ] || case $(unit_property "$name" ActiveState):${starts_failed:-false} in
+            active:*) ;;
+            failed:true | activating:true) ;; # a downgrade is meant to bring it back
+            *) continue ;;
+        esac
         printf '%s\tunit\n' "$name"
     done
 }

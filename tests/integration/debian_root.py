@@ -29,13 +29,20 @@ class Root:
     shell: list[str]
     #: The last line of stderr, which becomes an order's reason.
     said: str = ""
+    #: All of the last run's stdout.
+    printed: str = ""
+
+    def start(self, *words: str) -> ProcessResult:
+        """Run the script, which need not reach its end."""
+        spaces = ["unshare", "--mount", "--pid", "--fork", f"--mount-proc={self.path}/proc"]
+        argv = [*spaces, "chroot", str(self.path), *self.shell, "/root/apt.sh", *words]
+        return run(argv, timeout=100, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
 
     def patch(self, *words: str) -> tuple[int | None, list[str], Notes]:
         """Run the script: its exit code, the packages it names, and its notes."""
-        spaces = ["unshare", "--mount", "--pid", "--fork", f"--mount-proc={self.path}/proc"]
-        argv = [*spaces, "chroot", str(self.path), *self.shell, "/root/apt.sh", *words]
-        done = run(argv, timeout=100, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
+        done = self.start(*words)
         self.said = (done.stderr.decode().splitlines() or [""])[-1]
+        self.printed = done.stdout.decode(errors="replace")
         return done.exit_code, sorted(one.name for one in parse(done.stdout)), read(done.stdout)
 
     def run(self, text: str) -> ProcessResult:

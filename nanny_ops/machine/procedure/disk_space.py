@@ -25,6 +25,8 @@ MIN_BOOT_MIB, MIN_BOOT_INODES = {"/boot": 16, "/boot/efi": 5}, 20
 SECONDS = 30
 #: The file in the guest from which ``room.sh`` takes the free KiB of the guest's storage.
 STORAGE_FREE = "/run/nanny-ops-storage-free"
+#: The folder of saved packages. Their room counts as free, since ``apt_saved.sh`` removes them if a patch needs it.
+SAVED_PACKAGES = "/var/cache/nanny-saved-packages"
 #: Reads everything in one call, since each call into a container takes almost a second: blocks, inodes, mounts, and
 #: whether a package manager's hook remounts read-only file systems, or a tool replaces the whole root. It also
 #: tells whether the target is an appliance, and whether Docker runs, which spares further calls.
@@ -34,6 +36,7 @@ echo '== inodes'; df -Pi "$@"
 echo '== mounts'; cat /proc/self/mounts
 echo '== remount'; grep -rlsi remount /etc/apt /etc/pacman.d/hooks /etc/dnf /etc/yum
 ls -d /run/ostree-booted /usr/sbin/transactional-update
+echo '== saved'; [ -d {SAVED_PACKAGES} ] && du -sk {SAVED_PACKAGES} && df -Pk {SAVED_PACKAGES}
 echo '== appliance'
 {appliance.QUERY}
 echo '== docker'; grep -lsx dockerd /proc/[0-9]*/comm
@@ -66,7 +69,8 @@ def check_space(context: JobContext) -> str:
         raise Skip("The free disk space is unknown.")
     inodes = _parse_df(sections.get("inodes", "")) or _parse_df(_run(context, ["df", "-Pi", *places]))
     read_only = () if sections.get("remount", "").strip() else _read_only(free, sections.get("mounts", ""))
-    for short in (*_too_small(free), *_too_few(inodes), *read_only):
+    usable = _with_saved_packages(free, sections.get("saved", ""))
+    for short in (*_too_small(usable), *_too_few(inodes), *read_only):
         message = f"On {context.target_name} {short.place} {short.lacks}; nothing was changed."
         raise StepFailed(Outcome.DISK_FULL, message, says_unchanged=True, end=StepEnd.NO_WAY_BACK)
     rooms = {place: left for place, (_, left) in free.items() if place not in BOOT}
@@ -108,6 +112,15 @@ def _parse_df(text: str) -> dict[str, tuple[int, int]]:
 def _is_number(word: str) -> bool:
     """Check for an integer; free space is negative if only root's reserve is left."""
     return word.removeprefix("-").isdigit()
+
+
+def _with_saved_packages(free: dict[str, tuple[int, int]], output: str) -> dict[str, tuple[int, int]]:
+    """Add the saved packages to the free KiB of their file system; ``output`` is that of ``du``, and then of ``df``."""
+    usage, _, table = output.partition("\n")
+    kib = usage.partition("\t")[0]
+    if not kib.isdecimal():
+        return free
+    return free | {place: (total, left + int(kib)) for place, (total, left) in _parse_df(table).items() if place in free}
 
 
 def _too_small(free: dict[str, tuple[int, int]]) -> Iterator[Shortage]:

@@ -115,3 +115,12 @@ def test_the_least_room_is_enough_and_less_is_not(tmp_path: Path, unit: str, lea
     with pytest.raises(StepFailed, match="/var has") as caught:
         look(tmp_path / "less", **{unit: f"/dev/v 999999 9 {least - 1} 99% /var\n"})
     assert "kernels" not in caught.value.problem.reason
+
+
+def test_saved_packages_count_as_free_only_on_their_own_file_system(tmp_path: Path) -> None:
+    var, usr = "/dev/v 999999 9 102400 99% /var\n", "/dev/u 999999 9 102400 99% /usr\n"
+    saved = f"== saved\n150000\t{disk_space.SAVED_PACKAGES}\n{BLOCKS.splitlines()[0]}\n{var}"
+    assert look(tmp_path, blocks=var, remount=saved) == "100 MiB are free on /var."
+    (tmp_path / "other").mkdir()
+    with pytest.raises(StepFailed, match="/usr has 100 MiB left"):
+        look(tmp_path / "other", blocks=var + usr, remount=saved)

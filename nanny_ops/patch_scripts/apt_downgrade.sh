@@ -1,0 +1,210 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Install earlier versions of some packages, and change nothing else.
+#
+# --downgrade=NAME=FROM=TO=SHA256,... does that with saved packages, instead of an upgrade and without a network. With
+# the versions swapped it installs the update again. An empty version means that the package is not installed. The same
+# call finishes a run that was killed.
+#
+# nanny-ops: downgrade
+downgrades=''
+
+# ---- The mechanism, which apt_stop.sh uses too -----------------------------------------------------------------------
+# $work/way-back has a line for each package: name, argument for apt-get, version.
+
+# apt gets a copy of its marks, since it would mark each named package as manually installed. If files are all that it
+# needs, it sees no repository: it would download a version that one of them has.
+with_way_back() { # "apt" or "attempt", options
+    awk -F '\t' '$3 != "" { printf "Package: %s\nPin: version %s\nPin-Priority: 32767\n\n", $1, $3 }' "$work/way-back" >"$work/way-back-pins"
+    cat "$marks" >"$work/marks" 2>/dev/null
+    mkdir -p "$work/none"
+    if ! cut -f 2 "$work/way-back" | grep -q '^[^/].*='; then
+        set -- "$@" -o=Dir::Etc::sourcelist=/dev/null -o="Dir::Etc::sourceparts=$work/none" -o=APT::Default-Release= \
+            -o=Dir::Cache::pkgcache= -o=Dir::Cache::srcpkgcache= -o=APT::Sandbox::User=root
+    fi
+    set -- "$@" -o="Dir::State::extended_states=$work/marks" -o="Dir::Etc::preferences=$work/way-back-pins" \
+        -o=APT::Get::allow-downgrades=true -o=APT::Get::AutomaticRemove=false --no-install-recommends install
+    while IFS="$tab" read -r name word version; do
+        # With files alone, apt-get refuses to begin while dependencies are unmet, as they are after a kill.
+        case $word in /*) set -- "$@" "$word" "$name=$version" ;; *) set -- "$@" "$word" ;; esac
+    done <"$work/way-back"
+    "$@"
+}
+# Whether apt-get would make these changes and no others; else "obstacle" says what is in the way.
+simulate_way_back() {
+    if ! with_way_back apt -s -o=APT::Get::allow-remove-essential=true -o=APT::Get::allow-change-held-packages=true >"$work/simulation" 2>&1; then
+        obstacle="apt-get cannot install these versions$(describe_cause "$work/simulation")"
+        return 1
+    fi
+    obstacle=$(simulated "$work/simulation" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { wanted[$1, $3] = 1; next }
+        !(($1, $3) in wanted) { print $1, $2, $3 }' "$work/way-back" - | head -n 10 | readable | join ', ')
+    [ -n "$obstacle" ] || return 0
+    obstacle="apt-get would also $obstacle"
+    return 1
+}
+install_way_back() { # the exit code of apt-get is in "code"
+    export APT_LISTBUGS_FRONTEND=none # it would ask Debian's servers
+    # apt-get would only configure a package that has the wanted version, though a killed update has replaced some files.
+    awk -F '\t' 'FILENAME == ARGV[1] { if ($3 ~ /reinst|half-installed/) torn[$1, $2] = 1; next }
+        (($1, $3) in torn) && $2 ~ /^\// { print $2 }' "$work/known" "$work/way-back" | while read -r file; do settle --unpack "$file"; done
+    with_way_back attempt
+    while IFS="$tab" read -r name _; do finish_repacked "$name"; done <"$work/way-back"
+}
+
+# ---- The target's own updates ----------------------------------------------------------------------------------------
+
+# unattended-upgrades or a job of cron would install the update again within a day, so its version is pinned away from
+# them. Unlike a hold, that lets a newer version in. This script does not see these pins: see write_configuration.
+pinned_downgrades() {
+    awk '$1 == "Package:" { name = $2 } $1 == "Pin:" { print name, $3 }' "$preference_parts/$downgrade_pins" 2>/dev/null
+}
+write_downgrade_pins() { # name and version on each line of stdin
+    sort -u | awk '{ print "Explanation: nanny-ops has taken this update back, and removes the pin after the next one."
+        printf "Package: %s\nPin: version %s\nPin-Priority: -1\n\n", $1, $2 }' >"$work/pins"
+    set -- "$preference_parts/$downgrade_pins"
+    [ -s "$work/pins" ] || { rm -f "$1"; return; }
+    cmp -s "$work/pins" "$1" || { mkdir -p "$preference_parts" && cp "$work/pins" "$1~" && mv "$1~" "$1"; } ||
+        note warning text "$1 could not be written, so unattended-upgrades may install the update again."
+}
+pin_downgrades() {
+    {
+        pinned_downgrades
+        while IFS='=' read -r name from to _; do
+            if [ -n "$to" ] && "$dpkg" --compare-versions "$to" lt "$from"; then echo "$name $from"; fi
+        done <"$work/requested"
+    } | write_downgrade_pins
+}
+drop_outdated_pins() {
+    ! $dry_run && [ -f "$preference_parts/$downgrade_pins" ] || return 0
+    pinned_downgrades | while read -r name version; do
+        if "$dpkg" --compare-versions "$(installed_version "$name")" lt-nl "$version"; then echo "$name $version"; fi
+    done | write_downgrade_pins
+}
+installed_version() { # package
+    installed "$work/known" | awk -F '\t' -v name="$1" '$1 == name { print $2 }'
+}
+
+# ---- --downgrade -----------------------------------------------------------------------------------------------------
+
+check_downgrade_option() {
+    set -- '[0-9][A-Za-z0-9.+:~-]*'
+    wrong=$(printf '%s\n' "${downgrades#,}" | tr ',' '\n' |
+        grep -v -x -e "$name_pattern=\($1\)\{0,1\}=$1=[0-9a-f]\{64\}" -e "$name_pattern=$1==") || return 0
+    fail 2 "--downgrade: '$(printf '%s' "$wrong" | head -n 1)' is not NAME=FROM=TO=SHA256."
+}
+refuse_downgrade() { # why, package, sentence
+    report_saved
+    note refused why "$1" name "$2" text "$3"
+    fail 9 "nothing was changed: $3"
+}
+
+# Add a package to $work/way-back, unless it has the wanted version already.
+choose_saved() { # name, from, to, checksum
+    present=$(installed_version "$1")
+    [ "$present" = "$2" ] || [ "$present" = "$3" ] ||
+        refuse_downgrade other_version "$1" "$1 has changed since the patch: its version is ${present:-none}, not ${2:-none}."
+    case $(awk -F '\t' -v name="$1" '$1 == name { print $3 }' "$work/known") in
+        hold*) [ "$present" = "$3" ] && return
+            refuse_downgrade held "$1" "$1 is held on the system itself. Run 'apt-mark unhold $1' there first." ;;
+        *reinst* | *half-* | *unpacked) ;;
+        *) [ "$present" != "$3" ] || return 0 ;;
+    esac
+    file=$1-
+    if [ -n "$3" ]; then
+        file=$(saved_file "$1" "$3") ||
+            refuse_downgrade not_saved "$1" "$1 $3 is no longer saved: it has expired, made room for a later patch, or was deleted."
+        [ "$(digest <"$file")" = "$4" ] || refuse_downgrade damaged "$1" "$file has changed since it was saved."
+        echo "${file%/*}" >>"$work/used-sets"
+        printf '%s\t%s\n' "$1" "$("$dpkg-deb" --field "$file" Installed-Size)" >>"$work/unpacked"
+    fi
+    printf '%s\t%s\t%s\n' "$1" "$file" "$3" >>"$work/way-back"
+}
+# Refuse to leave a package behind that was saved with these, and has got the same version of their source.
+check_whole_sources() {
+    package_sources >"$work/sources"
+    behind=$(sort -u "$work/used-sets" | while read -r folder; do name_saved "$folder"/*.deb; done | awk -F '\t' '
+        FILENAME == ARGV[1] { version[$1] = $2; next }
+        FILENAME == ARGV[2] { source[$1] = $2 " " $3; next }
+        FILENAME == ARGV[3] { named[$1] = 1; if (version[$1] "" == $2 "") goes[source[$1]] = 1; next }
+        !($1 in named) && ($1 in version) && version[$1] "" != $2 "" && (source[$1] in goes) { print $1 }
+    ' "$work/before" "$work/sources" "$work/asked-plan" - | join ' ')
+    [ -z "$behind" ] || refuse_downgrade incomplete "${behind%% *}" "the packages of one source go together, but these are not named: $behind."
+}
+# The named packages may be unfinished, by their update or by a downgrade that was killed. Others need --repair.
+check_other_damage() {
+    awk -F '\t' "$awk_unfinished"'FILENAME == ARGV[1] { named[$1] = 1; next } unfinished() && !($1 in named)
+    ' "$work/asked-plan" "$work/known" >"$work/unfinished"
+    [ -s "$work/unfinished" ] && ! $repair || return 0
+    damage=$(half_done "$work/unfinished" | head -n 20 | join ', ')
+    note interrupted what "$damage" repaired: false
+    fail 6 "dpkg has not finished other packages: $damage. Run 'dpkg --configure -a' first, or patch with --repair."
+}
+plan_downgrade() {
+    printf '%s\n' "${downgrades#,}" | tr ',' '\n' | sort -u >"$work/requested"
+    cut -d = -f 1-3 "$work/requested" | tr '=' '\t' >"$work/asked-plan"
+    : >"$work/way-back"
+    while IFS='=' read -r name from to wanted_sum; do choose_saved "$name" "$from" "$to" "$wanted_sum"; done <"$work/requested"
+    check_whole_sources
+    check_other_damage
+    # apt-get does not read the journal of a dpkg that was killed. Any call that may write empties it into the database.
+    if has_journal && ! $dry_run; then settle --set-selections; fi
+    [ ! -s "$work/way-back" ] || simulate_way_back ||
+        refuse_downgrade dependencies '' "$obstacle. If those packages were updated too, take them back together."
+    awk -F '\t' 'FILENAME == ARGV[1] { goes[$1] = 1; next } $1 in goes' "$work/way-back" "$work/asked-plan" >"$work/planned"
+}
+
+# Report all updates as left, by the indexes that are there.
+report_pending() {
+    installed "$work/known" >"$work/before"
+    only_given=true limited=false
+    for emptied in only names plan; do : >"$work/$emptied"; done
+    if $dry_run; then link_indexes "$system_lists" "$private/lists"; fi
+    has_security=$(security_known)
+    read_versions
+    simulate_all
+    simulated "$work/all" | tee "$work/unrestricted" >"$work/possible"
+    report_left
+}
+# Finish what a killed run may have left, and list its changes too. True if each package has the wanted version.
+complete_downgrade() {
+    known >"$work/known"
+    ! grep -q ' triggers-[a-z]*$' "$work/known" || settle --triggers-only --pending
+    grep -v -x -F -f "$work/planned" "$work/asked-plan" | while IFS="$tab" read -r name _; do finish_repacked "$name"; done
+    report_changes
+    awk -F '\t' 'FILENAME == ARGV[1] { listed[$1] = 1; print; next } FILENAME == ARGV[2] { version[$1] = $2; next }
+        version[$1] "" != $3 "" { is_missed = 1; next } !($1 in listed) { print } END { exit is_missed }
+    ' "$work/changed" "$work/after" "$work/planned" >"$work/both"
+    set -- $?
+    mv "$work/both" "$work/changed"
+    [ "$1" -eq 0 ] && ! has_new_damage
+}
+fail_downgrade() {
+    if locked "$work/install-errors" && [ ! -s "$work/changed" ] && [ -z "$stopped" ]; then give_up "$work/install-errors"; fi
+    half=$(interrupted)
+    [ -z "$half" ] || note interrupted what "$half" repaired: false known: false
+    report_unfinished
+    report_state false
+    failed_packages "$work/install-errors"
+    echo "$self: the saved packages could not be installed$(describe_cause "$work/install-errors")." >&2
+    changes <"$work/changed"
+    exit "${stopped:-100}"
+}
+
+run_downgrade() {
+    saving=true starts_failed=true code=0
+    : >"$work/policy"
+    plan_downgrade
+    readable <"$work/planned" | sed 's/^upgrade/replace/'
+    give_way "$work/planned"
+    check_room "$work/planned"
+    save_packages "$work/asked-plan"
+    if $dry_run; then report_pending; finish "$work/planned"; fi
+    report_when_stopped
+    pin_downgrades
+    [ ! -s "$work/way-back" ] || install_way_back
+    cp "$work/errors" "$work/install-errors"
+    if complete_downgrade; then is_complete=true; else is_complete=false; fi
+    [ "$code" -eq 0 ] || partly="the saved packages are installed, but apt-get failed afterwards$(describe_cause "$work/errors")"
+    report_pending
+    if ! $is_complete || [ -n "$stopped" ]; then fail_downgrade; fi
+    finish "$work/changed"
+}

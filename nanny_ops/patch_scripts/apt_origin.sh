@@ -1,0 +1,50 @@
+# shellcheck shell=sh disable=SC2034,SC2154
+# Tell whether an update is the distribution's own within one stable release. Only such an update is known to leave
+# data that the earlier version can read.
+#
+# Repositories drop a version when it is replaced. An installed version that none has counts as the release's own if
+#   - it has the release's mark, such as +deb12u3, or
+#   - the release offers an older version, so that the step is a part of one that the distribution makes, or
+#   - it has a plain revision of Debian, the update has the mark, and at most the last number of the upstream
+#     version differs: that is the first update after a release.
+
+# Print name and origin for each upgrade of a plan: distribution, backport, vendor, other_release or unknown.
+update_origins() { # plan; $work/policy has the output of apt-cache policy
+    awk -v OFS='\t' -v number="$(release VERSION_ID)" -v codenames=" $(release VERSION_CODENAME) $(release UBUNTU_CODENAME) " '
+        function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
+        function value(key) { return match($0, "[ ,]" key "=[^,]*") ? substr($0, RSTART + 3, RLENGTH - 3) : "" }
+        function of_repository(    codename) {
+            if (value("o") !~ /^(Debian|Ubuntu(ESM(Apps)?)?|Devuan|Raspbian)( Backports)?$/) return "vendor"
+            if ((value("a") value("n")) ~ /-backports/) return "backport"
+            codename = value("n"); sub(/-.*/, "", codename)
+            if (number == "" || codename == "") return "unknown"
+            return index(codenames, " " codename " ") ? "distribution" : "other_release"
+        }
+        function series(version) { sub(/-[^-]*$/, "", version); sub(/[+~].*/, "", version); sub(/\.[0-9]+$/, "", version); return version }
+        function of_dropped(name, old, new,    mark) {
+            mark = "[+~]deb" number "u[0-9]+(\\+b[0-9]+)?$"
+            if (old ~ /bpo[0-9]/) return "backport"
+            if (old ~ mark) return "distribution"
+            if (old ~ /[+~]deb[0-9]+u[0-9]+$/) return "other_release"
+            if (old !~ /ppa/ && oldest[name] > position[name, old]) return "distribution"
+            if (old ~ /(^|-)[0-9.]+(\+b[0-9]+)?$/ && new ~ mark && series(old) "" == series(new) "") return "distribution"
+            return "unknown"
+        }
+        FILENAME == ARGV[2] {
+            split($0, step, "\t"); name = step[1]
+            found = origin[name, step[3]]
+            if (found == "distribution") found = origin[name, step[2]] != "" ? origin[name, step[2]] : of_dropped(name, step[2], step[3])
+            print name, (found == "" ? "unknown" : found)
+            next
+        }
+        /^Package files:/ { files = 1; next }
+        files && /^ *-?[0-9]+ / { file = source(); if (file !~ /^\//) of[file] = "vendor"; next }
+        files && $1 == "release" && (file in of) { of[file] = of_repository(); next }
+        /^[^ ]/ { files = 0; name = $1; sub(/:$/, "", name); next }
+        files { next }
+        /^( \*\*\*|    ) [^ ]/ { version = ($1 == "***" ? $2 : $1) ""; position[name, version] = FNR; next }
+        /^ +-?[0-9]+ / && (source() in of) {
+            if (origin[name, version] != "distribution") origin[name, version] = of[source()]
+            if (of[source()] == "distribution") oldest[name] = FNR
+        }' "$work/policy" "$1"
+}
