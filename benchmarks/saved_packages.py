@@ -1,8 +1,8 @@
 """What it costs to save the installed packages before an update.
 
 Needs root and LXC. Two equal containers with PostgreSQL and nginx get all of Debian's updates since the last point
-release, one with ``--save-packages``. CPU is that of the apt script and of all that it starts. The repository is a small
-local folder, so the update alone is cheaper than with Debian's whole index and real downloads.
+release, one with ``--save-packages``. CPU is that of the apt script and of all that it starts. The repository is a
+small local folder, so the update alone is cheaper than with Debian's whole index and real downloads.
 """
 
 import argparse

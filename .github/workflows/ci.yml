@@ -84,6 +84,7 @@ jobs:
           - api
           - vm-kernel
           - automation
+          - downgrades
     steps:
       - *git
       - *checkout

@@ -28,7 +28,7 @@ locate_paths() { # package, its record
                 if (by != package) diverted[from] = to
         }
         /\t/ { print "the name of a file contains a tab" >"/dev/stderr"; exit 1 }
-        $0 != "/." { path[++count] = $0; while (sub(/\/[^\/]*$/, "") && !($0 in is_folder)) is_folder[$0] = 1 }
+        $0 != "/." { path[++count] = $0; while (sub("/[^/]*$", "") && !($0 in is_folder)) is_folder[$0] = 1 }
         END {
             for (i = 1; i <= count; i++) {
                 if (path[i] in is_folder) print "folder", path[i], path[i] "/."

@@ -145,6 +145,12 @@ SHARDS = (
     ),
     Shard("vm-kernel", files=_tests("machines", "vm_kernel"), images=("bootable",), processes=1),
     Shard("automation", files=_tests("e2e", "automation"), processes=1),
+    Shard(
+        "downgrades",
+        files=("tests/integration/downgrades/",),
+        repeats=("tests/integration/downgrades/",),
+        images=("debian-11-demo",),
+    ),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
 _REPEATS = [(place, shard) for shard in SHARDS for place in shard.repeats]

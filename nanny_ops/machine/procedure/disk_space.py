@@ -120,7 +120,9 @@ def _with_saved_packages(free: dict[str, tuple[int, int]], output: str) -> dict[
     kib = usage.partition("\t")[0]
     if not kib.isdecimal():
         return free
-    return free | {place: (total, left + int(kib)) for place, (total, left) in _parse_df(table).items() if place in free}
+    return free | {
+        place: (total, left + int(kib)) for place, (total, left) in _parse_df(table).items() if place in free
+    }
 
 
 def _too_small(free: dict[str, tuple[int, int]]) -> Iterator[Shortage]:

@@ -12,7 +12,9 @@ pytestmark = pytest.mark.lxc
 PINS = "etc/apt/preferences.d/00-nanny-ops-downgrades"
 #: Kills the script, apt and dpkg once, at the step that /root/kill-at names. They have a process namespace of their
 #: own, which ends with the script.
-KILL = '[ "$(cat /root/kill-at 2>/dev/null)" != "{}" ] || {{ rm /root/kill-at; kill -KILL $(cat /root/pid); sleep 60; }}\n'
+KILL = (
+    '[ "$(cat /root/kill-at 2>/dev/null)" != "{}" ] || {{ rm /root/kill-at; kill -KILL $(cat /root/pid); sleep 60; }}\n'
+)
 
 
 def source(version: str) -> list[Package]:
@@ -136,7 +138,8 @@ def test_an_earlier_version_that_refuses_is_a_failure_with_its_cause(guest: Root
 
 
 @pytest.mark.parametrize(
-    "step", ["saving", "before dpkg", "app prerm", "app preinst", "lib postrm", "lib postinst", "app postinst", "after dpkg"]
+    "step",
+    ["saving", "before dpkg", "app prerm", "app preinst", "lib postrm", "lib postinst", "app postinst", "after dpkg"],
 )
 def test_the_same_call_finishes_a_killed_downgrade(guest: Root, saved: list[Note], step: str) -> None:
     kill_at(guest, step, back_to(saved))

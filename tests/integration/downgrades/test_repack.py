@@ -91,7 +91,13 @@ def test_both_architectures_of_a_library_with_an_epoch_go_back(guest: Root) -> N
     def libraries(version: str) -> list[Package]:
         fields = "Multi-Arch: same\n"
         return [
-            Package("lib", version, {f"/usr/lib/{name}": version, "/usr/lib/both": version}, fields=fields, architecture=name)
+            Package(
+                "lib",
+                version,
+                {f"/usr/lib/{name}": version, "/usr/lib/both": version},
+                fields=fields,
+                architecture=name,
+            )
             for name in architectures
         ]
 

@@ -65,7 +65,9 @@ def test_nothing_is_saved_without_the_option(guest: Root) -> None:
 
 
 @pytest.mark.parametrize(("option", "free"), [("--save-packages=800", ""), ("--save-packages", "270000")])
-def test_a_package_that_packs_worse_than_expected_keeps_to_the_storage_budget(guest: Root, option: str, free: str) -> None:
+def test_a_package_that_packs_worse_than_expected_keeps_to_the_storage_budget(
+    guest: Root, option: str, free: str
+) -> None:
     install(guest, large("large", "1", 1), Package("small", "1"))
     publish(guest, "vendor", [Package("large", "2"), Package("small", "2")])
     guest.write(STORAGE_FREE, free)
