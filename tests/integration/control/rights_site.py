@@ -133,10 +133,13 @@ class Site:
         return key
 
     def patched(self) -> str:
-        """Return a patch that has printed something and left a snapshot."""
+        """Return a patch that has printed something, and left a snapshot and a saved package."""
         key = self.begun("patches", mode="apply", protect="prefer-snapshot")
         snapshot = {"kind": "snapshot", "name": "nanny-1", "ours": True, "made_at": stamp(now())}
-        result = {"operation_id": key, "success": True, "report": {"protection": snapshot}}
+        nginx = {"name": "nginx", "old_version": "1-1", "version": "1-2"}
+        update = {"source": "nginx", "packages": [nginx], "patch_id": key, "installed_at": stamp(now())}
+        report = {"protection": snapshot, "recent_updates": [update]}
+        result = {"operation_id": key, "success": True, "report": report}
         files = {stream: (stream, f"E: {PRINTED}\n") for stream in ("stdout", "stderr")}
         self.post(f"patches/{key}/results", None, "agent", data={"metadata": json.dumps(result)}, files=files)
         return key
@@ -182,6 +185,7 @@ class Site:
             "patches": lambda: self.order(**DRY),
             "reboots": self.order,
             "release-upgrades": self.order,
+            "downgrades": lambda: {"agent_id": self.agent, "vmid": self.snapshot_vmid(), "packages": ["nginx"]},
             "orders": lambda: self.order(kind="restart", unit="nginx"),
             "investigations": lambda: self.order(issue="It is very slow today"),
             "updates": lambda: {"agent_id": self.agent, "release_id": self.one("releases")},
@@ -251,6 +255,7 @@ class Site:
             "restarts": lambda: self.post("orders", self.body("orders"))["id"],
             "readiness checks": lambda: self.post("orders", self.order(kind="readiness"))["id"],
             "investigations": self.investigated,
+            "patched guests": self.snapshot_guest,
             "playbook-runs": self.played,
             "jobs": self.generated,
             "saved-copies": self.copied,

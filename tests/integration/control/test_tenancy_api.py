@@ -8,13 +8,15 @@ import contextlib
 import json
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Any
 
 import httpx
 import pytest
 
+from nanny_ops.control.downgrades import kind as downgrade_kind
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.protocol.text.clock import now, stamp
 from tests.fakes.release import archive
 from tests.integration.control import resources, snapshots
@@ -53,7 +55,7 @@ WORDS = {"collection": "patch_scripts", "name": "x.sh", "number": "1"}
 #: Which id stands for an order of any kind, by the first part of the address.
 ORDERS = {
     "orders": "operation_id", "patches": "operation_id", "reboots": "reboot_id", "updates": "update_id",
-    "prunes": "prune_id", "investigations": "investigation_id",
+    "prunes": "prune_id", "investigations": "investigation_id", "downgrades": "downgrade_id",
 }  # fmt: skip
 #: Addresses under which nothing can be found in this release, or not by whoever asks as these do.
 NOTHING_THERE = re.compile(r"/api/files/|/signature$|/validate$|/api/playbooks/|playbook-runs/.*/output$")
@@ -194,6 +196,7 @@ def team(
         "token_id": fleet["id"],
         "own_token_id": static["id"],
         "reboot_id": rebooted(server, person, stack),
+        "downgrade_id": downgraded(server, team_id),
         "release_id": released(person, team_id),
         "update_id": created(person, "/api/updates", {"agent_id": agent.id})["id"],
         "key_id": "0" * 32,
@@ -222,6 +225,13 @@ def rebooted(server: Server, person: httpx.Client, stack: contextlib.ExitStack) 
     stack.callback(old.client.close)
     made: str = created(person, "/api/reboots", {"agent_id": old.id})["id"]
     return made
+
+
+def downgraded(server: Server, team_id: str) -> str:
+    """Store a downgrade that has ended."""
+    made = replace(downgrade_kind.KIND.build(team_id, {"name": "web"}, "user", now()), status="completed", outcome="ok")
+    server.in_store(lambda tx: order_store.add(tx, made))
+    return made.id
 
 
 def run_and_cancelled(admin: httpx.Client, team_id: str) -> str:

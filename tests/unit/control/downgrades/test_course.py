@@ -3,9 +3,11 @@
 from dataclasses import replace
 
 import pytest
+from sqlalchemy import update
 
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.downgrades import course
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
@@ -178,3 +180,14 @@ def test_a_story_quotes_no_name_that_is_not_that_of_a_package(node: Node) -> Non
     node.recent["nginx"] = replace(node.recent["nginx"], source="x'; reboot")
     node.check()
     assert "reboot" not in node.story().next_step
+
+
+@pytest.mark.safeguard
+def test_a_downgrade_waits_at_the_gate_while_a_partner_is_patched(node: Node) -> None:
+    node.patch()
+    node.write(lambda tx: tx.connection.execute(update(guests).values(tags="service-shop")))
+    partner = node.http.post("/api/patches", json={"agent_id": "a1", "vmid": 101, "mode": "apply"}).json()
+    assert node.begin(partner).json()["proceed"]
+    node.place("nginx")
+    (record,) = [one for one in node.advance() if one["downgrade"]]
+    assert "service-shop" in node.begin(record).text

@@ -1,10 +1,13 @@
 """The list of recent updates, the refusals, and the command and pages that show them."""
 
+import asyncio
+import io
 import json
 import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 import httpx
@@ -16,12 +19,17 @@ from nanny_ops.cli.operator.patching import patch, patch_downgrade
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
+from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp
+from tests.fakes import advisory_feeds as feeds
 from tests.support.operator_client import sign_in_as, submit
+from tests.support.tree import ROOT
 from tests.unit.control.downgrades.site import Node
 
 Command = Callable[..., Any]
@@ -145,3 +153,27 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     assert "The symptom has ended." in console.get(first).text
     assert "An admin has downgraded" in console.get("/console").text
     assert "Downgrade request" in console.get("/console/orders").text
+
+
+def test_the_plan_names_only_the_cves_that_the_older_version_adds(node: Node, tmp_path: Path) -> None:
+    fixed_in = {f"CVE-2099-000{version}": feeds.fixed(version) for version in "123"}
+    refresher = Refresher(node.http.app.state.control.database, Settings(data_dir=tmp_path), lambda: node.now)
+    feed, delivery = io.BytesIO(feeds.debian({"nginx": fixed_in})), Delivery(source="test", fetched_at=node.now)
+    asyncio.run(refresher.take(feed_catalogue.named("debian"), feed, delivery))
+    node.patch()
+    assert node.plan("nginx")["warnings"] == ["The downgrade of nginx reopens CVE-2099-0002."]
+
+
+def test_the_manuals_commands_find_the_harmful_update(node: Node, command: Command) -> None:
+    node.signal = ""
+    node.monday("openssl")
+    lines = re.findall(r"(?m)^nanny-ops patch downgrade (.*)", (ROOT / "docs/after-a-failure.md").read_text())
+    assert [command(line, "y\n").exit_code for line in lines] == [0, 0, 0]
+    assert node.has == {"acl": 2, "nginx": 1, "openssl": 1}
+
+
+def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> None:
+    node.patch()
+    (snapshot,) = node.http.get("/api/snapshots").json()["items"]
+    preview = node.http.get(f"/api/snapshots/{snapshot['id']}/rollback").json()
+    assert "keep all data, run 'nanny-ops patch downgrade 100'" in preview["warnings"][0]
