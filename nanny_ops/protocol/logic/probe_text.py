@@ -11,8 +11,10 @@ FORMS = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, command:WORDS, l
 
 
 def parse(text: str) -> dict[str, Any]:
-    """Read one probe. Raises SettingsError."""
+    """Read one probe; a URL needs no kind before it. Raises SettingsError."""
     kind, _, rest = text.partition(":")
+    if text.startswith(("http://", "https://")):
+        kind, rest = "http", text
     try:
         match kind:
             case "unit":

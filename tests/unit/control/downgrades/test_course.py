@@ -185,7 +185,13 @@ def test_a_story_quotes_no_name_that_is_not_that_of_a_package(node: Node) -> Non
 @pytest.mark.safeguard
 def test_a_downgrade_waits_at_the_gate_while_a_partner_is_patched(node: Node) -> None:
     node.patch()
-    node.write(lambda tx: tx.connection.execute(update(guests).values(tags="service-shop")))
+    node.write(
+        lambda tx: tx.connection.execute(
+            update(guests)
+            .where(guests.c.vmid.in_([100, 101]))
+            .values(tags="service-shop", node="pve1", status="running")
+        )
+    )
     partner = node.http.post("/api/patches", json={"agent_id": "a1", "vmid": 101, "mode": "apply"}).json()
     assert node.begin(partner).json()["proceed"]
     node.place("nginx")
