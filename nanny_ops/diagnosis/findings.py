@@ -70,6 +70,8 @@ class Findings:
     def _leads(self) -> list[Verdict]:
         """Return the observations, without those that add nothing to a cause or to the same line with its change."""
         minor = {"log_message", "edited_file"} if self.causes else set()
+        if any(cause.rule.probe == "regression" for cause in self.causes):
+            minor.add("used_updates")
         changes = [match.values for match in (*self.causes, *self.observations) if "change" in match.values]
         told = {values["error"] for values in changes if values.get("error")}
         leads = [

@@ -34,7 +34,15 @@ from nanny_ops.machine.interface.verbs import (
     ScriptJob,
     VerifySignature,
 )
-from nanny_ops.machine.trust import carried_baseline, client_check, downgrade, release_keys, shipped_script, signature
+from nanny_ops.machine.trust import (
+    carried_baseline,
+    client_check,
+    downgrade,
+    regression_check,
+    release_keys,
+    shipped_script,
+    signature,
+)
 from nanny_ops.machine.trust.policy import HOST, INVESTIGATION, MAX_SIGNERS, READINESS, READING, UPDATE, Policy, report
 from nanny_ops.machine.trust.policy import load as load_policy
 from nanny_ops.patch_scripts.assembled import release_script
@@ -290,6 +298,7 @@ class Authorizer:
             self._permit_unsigned(RollbackJob.kind)
         job = carried_baseline.bounded(job, policy, self.now())
         job = client_check.bounded(job, policy, self.now())
+        job = regression_check.bounded(job, policy)
         job = downgrade.bounded(job, policy)
         trusted, threshold = {key.public_key for key in keys.values()}, policy.threshold
         hooks = job.plan.hooks if job.plan else []

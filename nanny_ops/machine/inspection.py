@@ -85,7 +85,7 @@ class _Inspection:
         if forbidden := command_policy.refusal(self._policy, pipeline, self._request.target):
             raise CommandRefused(forbidden)
         if len(pipeline.stages) > 1 and any(builtin.kept_subject(stage.argv) for stage in pipeline.stages):
-            raise CommandRefused("The agent itself answers 'profile kept' and 'profile pages'; give each alone.")
+            raise CommandRefused("The agent itself answers 'profile kept', 'pages' and 'patches'; give each alone.")
         return pipeline
 
     def _run_commands(self, place: ScopeExec, pipelines: Mapping[int, Pipeline]) -> dict[int, CommandResult]:
@@ -130,7 +130,7 @@ class _Inspection:
             answer,
         )  # it loads an HTTP client, which most steps do not need
 
-        return answer(subject, self._target, self._profiles)
+        return answer(subject, self._target, self._profiles, may_read_logs=self._policy.commands is None)
 
     def _trace(self, index: int, request: TraceRequest) -> TraceResult:
         from nanny_ops.machine.ebpf import run_trace  # most steps have no trace

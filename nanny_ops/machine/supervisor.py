@@ -47,6 +47,7 @@ from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
+from nanny_ops.machine.procedure.regressions import check as regression_check
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.workflow import SCRIPT_LOST, Workflow, script_options
@@ -242,6 +243,9 @@ class Supervisor:
 
     def _begin(self, workflow: Workflow, job: ScriptJob) -> RunResult:
         """Run all steps; a job without a plan only runs its script and does not call Proxmox VE."""
+        if job.regression_check is not None and job.regression_check.alone:
+            workflow.context.journal.note(seal=self.seal, began=clock.stamp(self.now()))
+            return regression_check.alone(workflow.context)
         if job.plan is not None:
             workflow.context.journal.note(seal=self.seal, began=clock.stamp(self.now()))
             return workflow.run()
@@ -280,7 +284,8 @@ class Supervisor:
             # No change may be sent to a container that does not answer; a plan checks that with the disk space.
             at_once=job.dry_run or job.plan is not None,
         )
-        api, node, pmxcfs, why_not = self._proxmox(stack) if job.plan else (None, "", PMXCFS, "The order has no plan.")
+        needs_api = job.plan is not None or job.regression_check is not None
+        api, node, pmxcfs, why_not = self._proxmox(stack) if needs_api else (None, "", PMXCFS, "The order has no plan.")
         pve = PveGuest(api, node, job.vmid, self.pace) if api is not None and job.vmid is not None else None
         return JobContext(
             directory=self.directory,

@@ -517,10 +517,15 @@ def restored(values: Mapping[str, Any]) -> PatchReport:
         report[name] = [_restored_update(item) for item in report[name]]
     if (upgrade := report.get("release_upgrade")) is not None:
         report["release_upgrade"] = _restored_upgrade(upgrade)
-    if (check := report.get("regression_check")) is not None:
-        regressions = [restored_regression(item) for item in check.get("regressions", ())]
-        report["regression_check"] = RegressionCheck(**_known(RegressionCheck, check) | {"regressions": regressions})
+    report["regression_check"] = _restored_check(report.get("regression_check"))
     return PatchReport(**report)
+
+
+def _restored_check(values: Mapping[str, Any] | None) -> RegressionCheck | None:
+    if values is None:
+        return None
+    regressions = [restored_regression(item) for item in values.get("regressions", ())]
+    return RegressionCheck(**_known(RegressionCheck, values) | {"regressions": regressions})
 
 
 def restored_regression(values: Mapping[str, Any]) -> Regression:

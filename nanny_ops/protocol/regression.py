@@ -41,7 +41,7 @@ class SuspectedUpdate:
     name: Name
     version: Name = ""
     old_version: Name = ""
-    #: As in ``Suspect``.
+    #: As in ``Suspect``; or called (its program is run), module (it is imported), dependency (it is needed indirectly).
     why: Word = ""
     patch_id: Name = ""
     #: False once a downgrade, a rollback or a newer update has replaced that version.
@@ -52,9 +52,9 @@ class SuspectedUpdate:
 class LaterChange:
     """A change since the patch that no patch has made."""
 
-    #: ``package`` or ``configuration``.
+    #: ``package``, ``configuration``, or the ``stop`` of another service.
     kind: Word
-    #: The name of the package, or the path of the file.
+    #: The name of the package or service, or the path of the file.
     name: Name
     at: Word = ""
 

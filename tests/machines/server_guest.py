@@ -2,7 +2,7 @@
 
 import os
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -68,11 +68,13 @@ class ServerGuest:
 
 
 @contextmanager
-def server_guest(folder: Path, setup: str) -> Iterator[ServerGuest]:
+def server_guest(
+    folder: Path, setup: str, image: Callable[[Path], Path] = server_image.server_image
+) -> Iterator[ServerGuest]:
     """Boot the container, whose only interface is loopback, and set up its servers."""
     need_real_containers()
     container = Container(f"servers-{uuid.uuid4().hex[:8]}", folder)
-    container.create(server_image.server_image(cache_dir(dict(os.environ))), "guest", systemd=True)
+    container.create(image(cache_dir(dict(os.environ))), "guest", systemd=True)
     try:
         (container.rootfs / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
         container.start()

@@ -16,9 +16,9 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
-from nanny_ops.machine.interface.plan import FROM_ORDER, CarriedBaseline, HookScript, Plan, for_dry_run
+from nanny_ops.machine.interface.plan import FROM_ORDER, CarriedBaseline, HookScript, Plan, RegressionPlan, for_dry_run
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
-from nanny_ops.machine.trust import carried_baseline, client_check
+from nanny_ops.machine.trust import carried_baseline, client_check, regression_check
 from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import rehearsal, release_upgrade, repair_wait
@@ -121,6 +121,7 @@ class Patch(JobOperation[PatchRecord]):
             reads_connections=record.reads_connections,
             client=record.client,
         )
+        job = regression_check.bounded(replace(job, regression_check=_regression_plan(record, None)), self._policy)
         return allowed(client_check.bounded(job, self._policy, self._now()), self._policy)
 
     def amend(self, job: Job, order: Order) -> Job:
@@ -130,12 +131,14 @@ class Patch(JobOperation[PatchRecord]):
         plan = _with_baseline(job.plan, order.before_patch)
         job = replace(job, argv=_argv(record), images=_images(record), plan=plan)
         job = replace(job, updaters=_updaters(record, self.target(order)))
+        job = replace(job, regression_check=_regression_plan(record, order.before_patch))
+        job = regression_check.bounded(job, self._policy)
         return allowed(carried_baseline.bounded(job, self._policy, self._now()), self._policy)
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
         if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes or record.clone_only):
-            return 0
+            return STEPS if record.regression_check else 0
         protection = PROTECTION if record.protect != "none" or record.release_upgrade else 0
         download = record.timeout_seconds if record.release_upgrade else 0
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
@@ -281,6 +284,16 @@ def _with_baseline(plan: Plan | None, before_patch: BeforePatch | None) -> Plan 
     return replace(
         plan, carried=carried, after_rollback=before_patch.is_rolled_back, may_remedy=before_patch.may_remedy
     )
+
+
+def _regression_plan(record: PatchRecord, before_patch: BeforePatch | None) -> RegressionPlan | None:
+    check = record.regression_check
+    if check is None:
+        return None
+    if before_patch is not None and before_patch.is_rolled_back:
+        return RegressionPlan(alone=check.alone)
+    carried = before_patch.baseline if before_patch else ""
+    return RegressionPlan(alone=check.alone, patch_id=check.patch_id, carried=carried)
 
 
 def _bare(finding: Finding, error: Rejected) -> Finding:

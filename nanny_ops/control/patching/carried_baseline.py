@@ -45,7 +45,8 @@ def to_keep(tx: Tx, patch: StoredOrder, baseline: str) -> str:
 
 def for_check(tx: Tx, check: StoredOrder, now: datetime) -> BeforePatch | None:
     """Return what the agent of an order needs of the patch that the order verifies; None if it verifies none."""
-    patch_id = check.request_as(PatchSpec).verifies
+    spec = check.request_as(PatchSpec)
+    patch_id = spec.verifies or (spec.regression_check.patch_id if spec.regression_check else "")
     patch = order_store.find(tx, patch_id) if patch_id else None
     if patch is None or patch.team_id != check.team_id or patch.target != check.target:
         return None
@@ -55,7 +56,7 @@ def for_check(tx: Tx, check: StoredOrder, now: datetime) -> BeforePatch | None:
     return BeforePatch(
         baseline=_baseline_for(tx, patch, agent),
         is_rolled_back=_is_rolled_back(tx, patch),
-        may_remedy=now.timestamp() < check.request_as(PatchSpec).remedy_until,
+        may_remedy=now.timestamp() < spec.remedy_until,
     )
 
 

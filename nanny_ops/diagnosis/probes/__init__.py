@@ -18,6 +18,7 @@ from nanny_ops.diagnosis.probes import (
     guest_firewall,
     guest_state,
     held_locks,
+    last_patch,
     log_messages,
     memory_use,
     mount_state,
@@ -50,6 +51,7 @@ from nanny_ops.diagnosis.sources import (
     proxy_routes,
     question_focus,
     recent_logs,
+    recent_patches,
     socket_table,
     unit_table,
     unit_trails,
@@ -71,6 +73,7 @@ _MODULES = (
     guest_firewall,
     guest_state,
     held_locks,
+    last_patch,
     log_messages,
     memory_use,
     mount_state,
@@ -96,6 +99,7 @@ PROBES: dict[str, Probe] = {probe.name: probe for module in _MODULES for probe i
 
 #: Read from the first step on, so that a probe which needs several of them does not spend a step on each.
 SOURCES: dict[str, Callable[[Survey], object]] = {
+    "recent patches": recent_patches.recent_patches,
     "mounts": mount_table.mounts,
     "fstab": mount_table.fstab,
     "processes": process_table.processes,

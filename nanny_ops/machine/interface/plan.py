@@ -52,6 +52,19 @@ class CarriedBaseline:
 
 
 @dataclass(frozen=True, kw_only=True)
+class RegressionPlan:
+    """A regression check, as in ``RegressionOrder``, and what the policy lets it do."""
+
+    alone: bool = False
+    patch_id: str = ""
+    #: The packed state before that patch, for a node that has not run it.
+    carried: str = ""
+    is_allowed: bool = False
+    #: Whether logs may be read on the word of a carried state.
+    may_read_logs: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
 class Plan:
     """The extra steps of a job; by default there are none."""
 

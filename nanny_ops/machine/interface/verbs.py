@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any, ClassVar, Literal
 
 from nanny_ops.machine.interface.plan import KeySignature as KeySignature
-from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.interface.plan import Plan, RegressionPlan
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.dependency import ClientCheck
@@ -246,6 +246,8 @@ class ScriptJob:
     reads_connections: bool = False
     #: Of a dry run: the check of its guest as the client of a server that is changed.
     client: ClientCheck | None = None
+    #: Of a dry run: the comparison of its target with the days before its recent patches.
+    regression_check: RegressionPlan | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -17,6 +17,7 @@ from nanny_ops.protocol.outside_state import OutsideState
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import Intake, Protection, SavedEvidence, ServiceChange, Suspect, Watch
 from nanny_ops.protocol.readiness import ReadinessReport
+from nanny_ops.protocol.regression import RegressionCheck, ServiceUpdates
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.updater import Updater, UpdaterResult
 
@@ -224,6 +225,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     #: As in ``PatchReport``.
     connections: list[Connection] | None = None
     as_client: ClientResult | None = None
+    regression_check: RegressionCheck | None = None
+    service_updates: list[ServiceUpdates] = field(default_factory=list)
     #: A ``Baseline`` as JSON, if the services are watched. Its record is in ``health``, above this module.
     baseline: dict[str, Any] | None = None
     #: The services that ran before the change; only releases up to 0.2 have recorded it, in place of a profile.
@@ -397,6 +400,8 @@ ONLY_REPORTED = frozenset(
         "pending_changes",
         "port_owners",
         "protection_remark",
+        "regression_check",
+        "service_updates",
         "strays",
         "suspects",
         "unproven",

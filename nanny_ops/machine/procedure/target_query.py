@@ -7,10 +7,10 @@ output, so that no program can forge one. If the arguments or outputs are too la
 import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import ClassVar, Literal, Protocol
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.targets.target import Target
+from nanny_ops.machine.run import ProcessResult
 
 #: Arguments: the mark, then for each program its time limit in seconds, maximum output in bytes, stream to return (1 or
 #: 2), number of arguments, and the arguments. Excess output is read and discarded, so that the program does not get
@@ -50,6 +50,15 @@ MAX_RESULTS = 560 * 1024
 _TIMEOUT_EXIT = 124
 
 
+class Commands(Protocol):
+    """As much of a ``Target`` as queries need."""
+
+    max_arguments: ClassVar[int]
+
+    def command(self, argv: Sequence[str], seconds: float, /) -> ProcessResult:
+        """Run a short command in the target. Raises MachineError."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Query:
     """A program to run in the target, its time limit, the stream to return, and its maximum size in bytes."""
@@ -70,7 +79,7 @@ class QueryResult:
     complete: bool = True
 
 
-def run_queries(target: Target, queries: Sequence[Query], mark: Callable[[], str] | None = None) -> list[QueryResult]:
+def run_queries(target: Commands, queries: Sequence[Query], mark: Callable[[], str] | None = None) -> list[QueryResult]:
     """Run all queries and return their results in the same order."""
     results: list[QueryResult] = []
     for some in _batches(queries, target.max_arguments):
@@ -92,7 +101,7 @@ def _batches(queries: Sequence[Query], max_arguments: int) -> Iterator[Sequence[
         yield some
 
 
-def _run_batch(target: Target, queries: Sequence[Query], mark: str) -> list[QueryResult]:
+def _run_batch(target: Commands, queries: Sequence[Query], mark: str) -> list[QueryResult]:
     words = [mark]
     for query in queries:
         stream = "1" if query.stream == "stdout" else "2"

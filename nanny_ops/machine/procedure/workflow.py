@@ -36,11 +36,13 @@ from nanny_ops.machine.procedure.health import readability, result, stoppage, up
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.outside_state import guard
+from nanny_ops.machine.procedure.regressions import check as regression_check
+from nanny_ops.machine.procedure.regressions import opening
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.procedure.updaters import listing as updater_listing
 from nanny_ops.machine.procedure.updaters import results as updater_results
 from nanny_ops.machine.procedure.updaters import step as updater_step
-from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe
+from nanny_ops.machine.targets.script_run import UNREACHABLE, RunResult, describe, packages_or_none
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.logic.way_back import Way
@@ -132,6 +134,8 @@ class Workflow:
             dns_addresses=facts.dns_addresses,
             connections=facts.connections,
             as_client=facts.as_client,
+            regression_check=facts.regression_check,
+            service_updates=facts.service_updates,
             intake=facts.intake,
             evidence=facts.evidence,
             suspects=facts.suspects,
@@ -297,6 +301,16 @@ class Workflow:
             listing.record(context, stdout)
             updater_listing.record(context, stdout)
             readability.record(context)
+            self._observe(stdout)
+
+    def _observe(self, stdout: bytes) -> None:
+        """Do the job's part in the observation period of its target."""
+        context = self.context
+        if not context.job.dry_run:
+            opening.after_patch(context, updater_results.with_packages(context, packages_or_none(stdout) or ()))
+        elif context.plan.verifies and context.job.regression_check is None:
+            opening.after_later_check(context)
+        regression_check.record(context)
 
     def _can_be_checked(self, run_result: RunResult) -> bool:
         """Return whether the script may have changed the target, and has left it within reach."""

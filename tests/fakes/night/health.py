@@ -54,6 +54,21 @@ def answer(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | 
             return ["", "--", "fatal: unknown option 'listen' in the configuration"] if is_failing else ["", "--"]
         case "owners":
             return _owners(guest) if f"unit={guest.unit}" in arguments else []
+    return _of_later_days(guest, script, arguments)
+
+
+def _of_later_days(guest: Inside, script: str, arguments: Sequence[str]) -> list[str] | None:
+    now = f"{guest.stage.node_time().timestamp():.0f}"
+    match script:
+        case "changes":
+            packages = [f"package {name} {version}" for name, version in guest.disk.versions.items()]
+            return [f"now {now}", *packages, "end"]
+        case "uses":
+            return [f"{guest.unit} unit {guest.package} 0", "end"]
+        case "sources":
+            return [f"now\t{now}", "end"]
+        case "last_words":
+            return []
     return application.answer(guest, script, arguments)
 
 

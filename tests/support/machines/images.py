@@ -25,6 +25,7 @@ from nanny_ops.lab.images.machine_image import machine_image
 from tests.diagnosis_faults.play import PACKAGES
 from tests.support.machines.bootable_image import bootable_image
 from tests.support.machines.manager_image import manager_image
+from tests.support.machines.regression_image import regression_image
 from tests.support.machines.release_image import release_image
 
 #: Name -> what makes it in a cache. Tests of every tier that boots something find theirs here.
@@ -39,6 +40,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "services": service_image,
     "wordpress": wordpress_image,
     "servers": server_image,
+    "regressions": regression_image,
     "docker": docker_image,
     "compose": current_compose,
     "managers": manager_image,

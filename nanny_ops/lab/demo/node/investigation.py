@@ -50,7 +50,7 @@ class Investigator:
         if scope.vmid is not None and not pipeline.on_node:
             shell = Shell(self.lab.power.simulated(scope.vmid))
         subject = builtin.kept_subject(pipeline.stages[0].argv)
-        if subject == "kept":
+        if subject in ("kept", "patches"):
             return profile_reading.answer(subject, ScopeExec(scope, str(self.node.bin_dir)), self.profiles)
         if shell.guest.pid() is None:
             return CommandResult(id="", command="", status="failed", exit_code=-1, error="The guest is not running.")

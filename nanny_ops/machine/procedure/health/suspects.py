@@ -1,12 +1,14 @@
 """Name the packages of a patch that may have broken a service, by what ties each of them to it."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.uses import Use
+from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
 
@@ -16,6 +18,19 @@ SECONDS, MAX_PATHS, TRACE, MAX_SUSPECTS = 15, 20, 12, 32
 #: from another one than from what it loads.
 REASONS = ("named", "unit", "logged", "configuration", "script", "runtime", "library", "neighbour")
 _WITHOUT_CLUE = ("unit", "configuration", "script", "neighbour", "runtime", "library")
+_BY_DAY = (
+    "named",
+    "unit",
+    "logged",
+    "called",
+    "module",
+    "configuration",
+    "runtime",
+    "script",
+    "library",
+    "dependency",
+    "neighbour",
+)
 _PATH = re.compile(r"/(?:usr|etc|opt|srv|lib|var/www)/[A-Za-z0-9_./+@-]*[A-Za-z0-9_]")
 #: A module or library in an error. If an update has removed its file, only its name leads to the package.
 _MODULE = re.compile(
@@ -71,11 +86,36 @@ class Trail(NamedTuple):
 
 def find(target: Target, baseline: Baseline, trail: Trail) -> list[Suspect]:
     """Return the suspects among the packages that a patch has changed, in one call into the target."""
+    (answer,) = target_query.run_queries(target, [query(baseline.before.time, trail)])
+    return rank(answer.output.splitlines() if answer.code is not None else [], baseline.packages, trail.clue)
+
+
+def query(since: int, trail: Trail) -> Query:
+    """Return the query for the packages along a trail; ``since`` is the time of the patch."""
     words = [*_paths(trail.clue), *(f"unit={name}" for name in trail.units)]
     words += [f"neighbour={name}" for name in trail.neighbours]
-    query = shell.query("owners", str(baseline.before.time), *words, seconds=SECONDS, max_output=48_000)
-    (answer,) = target_query.run_queries(target, [query])
-    return rank(answer.output.splitlines() if answer.code is not None else [], baseline.packages, trail.clue)
+    return shell.query("owners", str(since), *words, seconds=SECONDS, max_output=48_000)
+
+
+def rank_by_use(
+    rows: Iterable[str], used: Sequence[Use], packages: Mapping[str, str], clue: SavedEvidence | None
+) -> list[Suspect]:
+    """Return the suspects of :func:`rank` together with the packages that the services call, import or depend on.
+
+    By day no search follows that would correct the order, so a package that is known to be used beats a guess.
+    """
+    changed = {name.partition(":")[0]: name for name in packages}
+    ties = [(changed[use.package], use.why) for use in used if use.package in changed]
+    in_use = {name for name, _ in ties}
+    for one in rank(rows, packages, clue):
+        if one.why != "runtime" or _is_interpreter(one.name):
+            ties.append((one.name, one.why))
+        else:  # only its name says that it belongs to the language
+            ties.append((one.name, "library" if one.name in in_use else "dependency"))
+    found: dict[str, Suspect] = {}
+    for name, why in sorted(ties, key=lambda tie: _BY_DAY.index(tie[1])):
+        found.setdefault(name, Suspect(name=name[:255], version=packages[name][:255], why=why))
+    return list(found.values())[:MAX_SUSPECTS]
 
 
 def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence | None) -> list[Suspect]:

@@ -1,0 +1,54 @@
+"""The packages that services and jobs use, as ``uses.sh`` finds them."""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.unit import number
+from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.patch_report import MAX_STEPS
+from nanny_ops.protocol.regression import MAX_USED, ServiceUpdates
+
+ALL = "--all"
+#: How a package is used, the closest first.
+_WAYS = ("unit", "called", "module", "runtime", "library", "dependency")
+
+
+class Use(NamedTuple):
+    """That a service or job uses a package; ``why`` is as in ``Suspect``."""
+
+    user: str
+    why: str
+    package: str
+    #: The installed packages that depend on it.
+    dependents: int
+
+
+def query(since: int, *users: str, has_systemd: bool = False) -> Query:
+    """Return the query for :data:`ALL`, for services by their names, or for a job's program as ``NAME=PATH``."""
+    return shell.query("uses", str(since), *users, seconds=60, max_output=150_000, has_systemd=has_systemd)
+
+
+def read(answer: QueryResult) -> list[Use]:
+    """Return the uses, the closest first. Of two libraries, the one that everything needs is the less likely."""
+    found = []
+    for row in answer.output.splitlines():
+        match row.split(" "):
+            case [user, why, package, dependents] if why in _WAYS:
+                found.append(Use(user, why, package, number(dependents)))
+    return sorted(found, key=lambda use: (_WAYS.index(use.why), use.dependents))
+
+
+def by_service(answer: QueryResult, packages: Collection[str]) -> list[ServiceUpdates]:
+    """Return the services and jobs that use some of a patch's packages."""
+    changed = {name.partition(":")[0]: name for name in packages}
+    rows = set(answer.output.splitlines())
+    used: dict[str, dict[str, None]] = {}
+    for use in read(answer):
+        if use.package in changed:
+            used.setdefault(use.user, {})[changed[use.package]] = None
+    return [
+        ServiceUpdates(service=plain(user)[:255], is_job=f"job {user}" in rows, packages=list(names)[:MAX_USED])
+        for user, names in list(used.items())[:MAX_STEPS]
+    ]

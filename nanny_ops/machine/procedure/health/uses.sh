@@ -1,0 +1,179 @@
+# shellcheck shell=sh disable=SC2086,SC2016,SC2013,SC2046
+# Print the packages that services and jobs use, also while they do not run. It reads files, and runs none of them.
+# A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user.
+# Arguments: a time, and then --all, or names of services and NAME=PATH for a program of a job. With dpkg, only the
+# packages that were installed since that time are printed. Follows file_owners.sh.
+export LC_ALL=C
+cd / || exit
+since=$1
+shift
+processes=$(service_processes)
+absolute() { grep -oE '/[A-Za-z0-9_./+@-]+' | grep -vE '^/(dev|proc|sys|run|tmp|var/log)/'; }
+emit() { kind=$1; shift; for found; do [ ! -e "$found" ] || echo "$user $kind $found"; done; }
+
+# Print the words of shell code that may be programs: the first of each command, and paths.
+commands() {
+    awk '{
+        sub(/(^|[ \t])#.*/, ""); gsub(/["\047]/, "")
+        count = split($0, parts, /[;|&(`{]/)
+        for (i = 1; i <= count; i++) {
+            first = 1; words = split(parts[i], word, /[ \t)]+/)
+            for (j = 1; j <= words; j++) {
+                is_value = sub(/^[A-Za-z_][A-Za-z0-9_]*=/, "", word[j])
+                if (word[j] ~ /^(sudo|runuser|su|flock|sh|bash)$/) first = 4
+                if (word[j] ~ /^(if|then|else|do|while|until|!|exec|env|nice|ionice|timeout|xargs|chronic|[-0-9].*)?$/) continue
+                if (word[j] ~ /^[A-Za-z0-9_.\/+@-]+$/ && (first > 0 || word[j] ~ /^\/|\.(py|pl|php|rb|js|sh)$/) && !seen[word[j]]++) print word[j]
+                if (!is_value) first--
+            }
+        }
+    }' | head -n 80
+}
+# Print the modules of the distribution that some source files import, and the programs that they start.
+imports() {
+    [ $# != 0 ] || return 0
+    head -c 60000 "$@" | awk '
+        function say(language, name) { if (name ~ /^[A-Za-z_\/][A-Za-z0-9_.\/-]*$/ && !seen[language, name]++ && ++count <= 200) print language, name }
+        function quoted(text) { text = substr($0, RSTART + RLENGTH); sub(/["\047 ].*/, "", text); return text }
+        $1 == "from" && $3 == "import" { name = $2; sub(/\..*/, "", name); say("python", name) }
+        $1 == "import" { for (i = 2; i <= NF; i++) { name = $i; sub(/[.,].*/, "", name); say("python", name) } }
+        $1 ~ /^(use|require)$/ && $2 ~ /^[A-Z]/ { name = $2; sub(/[;(].*/, "", name); gsub(/::/, "/", name); say("perl", name) }
+        match($0, /(require|include|from)(_once)?[ (]*["\047]/) { say("file", quoted()) }
+        match($0, /(run|call|output|[Pp]open|system|exec|spawn)(Sync)?\(\[?f?["\047]/) { say("program", quoted()) }' |
+        while read -r language name; do
+            case $language:$name in
+                program:*) follow "$name" called 3 ;;
+                python:*) emit module /usr/lib*/python3*/*-packages/"$name" /usr/lib*/python3*/*-packages/"$name".* ;;
+                perl:*) emit module /usr/share/perl5/"$name.pm" /usr/lib/*/perl5/*/"$name.pm" /usr/*/perl5/vendor_perl/"$name.pm" ;;
+                file:/*) emit module "$name" ;;
+                *) emit module /usr/share/php/"$name" /usr/share/nodejs/"$name" /usr/lib/ruby/vendor_ruby/"$name.rb" \
+                    /usr/share/rubygems-integration/*/gems/*/lib/"$name.rb" ;;
+            esac
+        done
+}
+application() { # folder
+    case $1 in /opt/?* | /srv/?* | /var/www* | /home/*/?* | /usr/share/?* | /usr/local/lib/?*) ;; *) return 0 ;; esac
+    case $followed in *" $1/ "*) return 0 ;; esac
+    followed="$followed$1/ "
+    emit module "$1"
+    imports $(timeout 2 find "$1/" -xdev -maxdepth 3 \( -name node_modules -o -name vendor -o -name '.?*' \) -prune -o -type f -print |
+        head -n 3000 | grep -E '^[A-Za-z0-9_./+@-]+\.(py|php|pl|pm|cgi|rb|js)$' | head -n 60)
+}
+# Print a program, and what a script calls or imports. Being recursive, it keeps its state in its arguments.
+follow() { # word, reason, depth
+    case $1 in /*) ;; *)
+        for folder in $home /usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin; do
+            [ ! -f "$folder/$1" ] || { set -- "$folder/$1" "$2" "$3"; break; }
+        done ;;
+    esac
+    case $followed in *" $1 "*) return 0 ;; esac
+    case $1 in /dev/* | /proc/* | /sys/* | [!/]*) return 0 ;; esac
+    if [ ! -f "$1" ] || [ ${#followed} -gt 3000 ]; then return 0; fi
+    followed="$followed$1 "
+    [ ! -L "$1" ] || set -- "$(readlink -f "$1")" "$2" "$3"
+    emit "$2" "$1"
+    # The dependencies of a package say what its programs call.
+    case $1 in /usr/bin/* | /usr/sbin/* | /bin/* | /sbin/*) [ "$3" = 0 ] || return 0 ;; esac
+    [ "$3" -lt 3 ] || return 0
+    first=$(head -c 100 "$1" | tr -c '[:print:]' '\n' | head -n 2)
+    case $first:$1 in
+        ?ELF*) for name in $(head -c 200000 "$1" | tr -c '[:graph:]' '\n' | grep -E '^lib[A-Za-z0-9_+.-]+\.so[.0-9]*$' | head -n 40); do
+            emit library /usr/lib*/"$name" /usr/lib/*-linux-*/"$name"
+        done ;;
+        '#!'*/bin/sh* | '#!'*[bd]ash* | '#!'*'env sh'* | *.sh)
+            home="${1%/*} $home"
+            for word in $(head -c 30000 "$1" | commands); do follow "$word" called $(($3 + 1)); done ;;
+        '#!'* | *.py | *.php | *.pl | *.rb | *.js)
+            for word in $(printf '%s\n' "$first" | sed -n '1s/^#!//p' | commands) $(printf '%s\n' "$first" | sed -n '1s/^#!.*env  *//p' | commands); do
+                follow "$word" runtime 3
+            done
+            imports "$1"
+            application "${1%/*}" ;;
+    esac
+}
+web_roots() {
+    grep -R -h -i -E '^[[:space:]]*(root|alias|DocumentRoot|(WSGI)?ScriptAlias|server\.document-root)[[:space:]]' \
+        /etc/nginx/nginx.conf /etc/nginx/conf.d /etc/nginx/http.d /etc/nginx/sites-enabled /etc/apache2/sites-enabled /etc/apache2/conf-enabled \
+        /etc/httpd/conf /etc/httpd/conf.d /etc/lighttpd /etc/caddy | absolute | sed 's|/$||' | sort -u | head -n 12
+}
+of_service() {
+    definition=$(definition_of "$user")
+    [ ! -d /run/systemd/system ] || home=$(systemctl show -p WorkingDirectory -- "$user" | absolute)
+    application "$home"
+    for word in $(printf '%s\n' "$definition" | absolute); do
+        case ${word##*/} in
+            sh | bash | env | busybox) ;;
+            python[0-9]* | python | perl | php | php[0-9]*[0-9] | java | node | ruby) follow "$word" runtime 3 ;;
+            *.service | *.conf) emit unit "$word" ;;
+            *) follow "$word" unit 0 ;;
+        esac
+    done
+    for word in $(printf '%s\n' "$definition" | sed -n 's/.*argv\[\]=\(.*\) ; ignore_errors.*/\1/p' | commands); do follow "$word" called 0; done
+    case $user in apache* | httpd* | nginx* | lighttpd* | caddy* | php*fpm*) for root in $(web_roots); do application "$root"; done ;; esac
+    maps=$(printf '%s\n' "$processes" | awk -v user="$user" '$2 == user && ++count <= 8 { print "/proc/" $1 "/maps" }')
+    # shellcheck disable=SC2002
+    [ -z "$maps" ] || cat $maps | awk -v user="$user" '$6 ~ /^\/(usr|lib|opt)/ && !seen[$6]++ { print user, "library", $6 }'
+}
+cron_programs() {
+    {
+        cat /etc/crontab /etc/cron.d/* /var/spool/cron/crontabs/* /etc/crontabs/* | grep -E '^[[:space:]]*[0-9*@]' | absolute
+        ls -d /etc/cron.hourly/* /etc/cron.daily/* /etc/cron.weekly/* /etc/cron.monthly/* /etc/periodic/*/* | absolute
+    } | sort -u | while read -r path; do
+        case $path in *.py | *.php | *.pl | *.sh) ;; *) [ -x "$path" ] || continue ;; esac
+        [ ! -f "$path" ] || echo "cron:$path=$path"
+    done | head -n 30
+}
+files() {
+    for argument; do
+        user=${argument%%=*} followed=' ' home=''
+        case $argument in *=*) follow "${argument#*=}" unit 0 ;; *) of_service ;; esac
+    done
+}
+# One pass through dpkg's lists serves all users; dpkg-query would read them anew for each.
+with_dpkg() {
+    {
+        cat
+        find /var/lib/dpkg/info -name '*.list' \( -newerct "@$since" -printf '- new %p\n' -o -printf '- old %p\n' \)
+        dpkg-query -W -f='- needs ${Package} x${Essential} ${Depends}, ${Pre-Depends}\n- gives ${Package} - ${Provides}\n' | sed 's/([^)]*)//g; s/:any//g; s/[,|]/ /g'
+    } | awk '
+        function merged(path) { return substr(path, 1, 5) == "/usr/" ? substr(path, 5) : path }
+        function add(user, why, name) {
+            if ((user, why, name) in told) return
+            told[user, why, name]; queue[++last] = user " " why " " name
+        }
+        $1 != "-" { rows[++count] = $0; owner[merged($3)] = ""; next }
+        $2 == "needs" { essential[$3] = $4 == "xyes"; for (i = 5; i <= NF; i++) { needs[$3] = needs[$3] " " $i; users[$i]++ }; next }
+        $2 == "gives" { for (i = 5; i <= NF; i++) needs[$i] = needs[$i] " " $3; next }
+        {
+            name = $3; sub(/.*\//, "", name); sub(/(:.*)?\.list$/, "", name)
+            if ($2 == "new") is_new[name]
+            while ((getline path <$3) > 0) if (merged(path) in owner) owner[merged(path)] = name
+            close($3)
+        }
+        END {
+            for (i = 1; i <= count; i++) {
+                split(rows[i], row, " "); name = owner[merged(row[3])]
+                # Nearly each script calls the shell and its tools.
+                if (name != "") add(row[1], row[2] == "called" && essential[name] ? "dependency" : row[2], name)
+            }
+            for (at = 1; at <= last; at++) {
+                split(queue[at], row, " ")
+                if (row[3] in is_new) print queue[at], users[row[3]] + 0
+                for (i = split(needs[row[3]], needed, " "); i > 0; i--) add(row[1], row[2] ~ /^(library|dependency)$/ ? "dependency" : "library", needed[i])
+            }
+        }'
+}
+with_others() {
+    rows=$(cat)
+    printf '%s\n' "$rows" | cut -d ' ' -f 1,2 | sort -u | while read -r user why; do
+        printf '%s\n' "$rows" | awk -v user="$user" -v why="$why" '$1 == user && $2 == why { print $3 }' | owners | sort -u |
+            awk -v row="$user $why" '{ print row, $1, 0 }'
+    done
+}
+
+if [ "${1:-}" = --all ]; then
+    jobs=$(timeout 5 systemctl list-timers --full --no-legend | awk '$NF ~ /\.service$/ && $NF !~ /^systemd-/ && NR <= 40 { print $NF }'; cron_programs)
+    for job in $jobs; do echo "job ${job%%=*}"; done
+    set -- $(printf '%s\n' "$processes" | awk '$2 !~ /^(systemd-|pve-container@|lxc@|nanny-)|getty/ && !seen[$2]++ && ++count <= 60 { print $2 }') $jobs
+fi
+if command -v dpkg-query >/dev/null; then files "$@" | with_dpkg; else files "$@" | with_others; fi
+echo end

@@ -1,0 +1,127 @@
+"""The regression check: compare a target with its good state, and its logs with the days before its patches."""
+
+from dataclasses import replace
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.interface.plan import RegressionPlan
+from nanny_ops.machine.procedure import sight, target_query
+from nanny_ops.machine.procedure.health import carrying
+from nanny_ops.machine.procedure.health.baseline import BaselineStore
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.regressions import changes, events, ledger, opening, states
+from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
+from nanny_ops.machine.procedure.regressions.seen import Seen
+from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.procedure.target_query import Commands
+from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, RegressionCheck
+from nanny_ops.protocol.text.plural import counted
+
+NO_RECORD = "This node has no record of the target's state before its patch."
+REPLACED = "Another system has taken the place of the one that was patched."
+FORBIDDEN = "This node's policy allows no patch of the target, and so no regression check."
+LOGS_FORBIDDEN = "Its logs were not read: another node has patched it, and this node's policy limits investigations."
+
+
+def alone(context: JobContext) -> RunResult:
+    """Run the check in place of a script."""
+    record(context)
+    result = context.journal.facts.regression_check
+    if result is None or context.cancelled:
+        return RunResult(Outcome.CANCELLED, "The order was cancelled.")
+    failing = [one for one in result.regressions if one.state == FAILS and not one.is_weak]
+    summary = f"The regression check has found {counted(len(failing), 'regression')}."
+    sentences = [summary, *result.unread] if failing or not result.unread else result.unread
+    return RunResult(Outcome.NOTHING_TO_DO, " ".join(sentences)[:2000])
+
+
+def record(context: JobContext) -> None:
+    """Run the check if the order asks for it, and record its result; a failure never changes the job's outcome."""
+    plan = context.job.regression_check
+    if plan is None or context.cancelled or context.journal.facts.regression_check is not None:
+        return
+    store, period, unread = PeriodStore.of(context), None, list[str]()
+    try:
+        period = store.read()
+        period = _checked(context, plan, period, unread)
+        if period is None:
+            store.remove()
+        else:
+            store.write(period)
+    except (MachineError, StepFailed) as error:
+        unread.append(str(error))
+    except OSError as error:
+        unread.append(f"The node could not keep the result: {error.strerror}.")
+    result = RegressionCheck(unread=[plain(text)[:1024] for text in dict.fromkeys(unread)][:MAX_ENTRIES])
+    if period is not None:
+        result = replace(result, patch_ids=[patch.id for patch in period.patches], regressions=period.regressions)
+    context.remember(regression_check=result)
+
+
+def read_logs(target: Commands, period: Period, unread: list[str], *, may_read: bool) -> tuple[Period, Seen]:
+    """Count the events in the logs and read the later changes, in one call; what fails is added to ``unread``."""
+    queries = [changes.query(period.patches[0].began)]
+    if may_read:
+        queries.append(events.query(period.good_days, period.good_state.before, period.regressions))
+    listed, *logs = target_query.run_queries(target, queries)
+    seen = Seen(symptoms=[], changes=changes.read(listed))
+    if not seen.changes.versions:
+        unread.append(changes.UNREAD)
+    if not logs:
+        unread.append(LOGS_FORBIDDEN)
+        return period, seen
+    found = events.read(period.good_days, logs[0])
+    unread += found.unread
+    seen = replace(seen, symptoms=found.symptoms, has_read_logs=found.is_read)
+    return replace(period, good_days=found.good_days), seen
+
+
+def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, unread: list[str]) -> Period | None:
+    """Return the period after this check. Raises MachineError and StepFailed if the check shows nothing."""
+    if not plan.is_allowed:
+        raise MachineError(FORBIDDEN)
+    _require_sight(context)
+    period = _adopted(context, plan, period) or period
+    if period is None:
+        raise MachineError(NO_RECORD)
+    if not period.is_due(context.now()):
+        return period
+    present = states.read(context, period)
+    if present.look.served.system != period.system:
+        unread.append(REPLACED)
+        return None
+    if present.symptoms or present.stopped:
+        _require_sight(context)
+    unread += present.unread
+    period = replace(period, good_days=events.with_own_work(period.good_days, present.spans))
+    may_read = plan.may_read_logs or not period.good_state.is_carried
+    period, seen = read_logs(context.target, period, unread, may_read=may_read)
+    seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)
+    seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled)
+    return ledger.updated(context.target, period, seen, context.now())
+
+
+def _require_sight(context: JobContext) -> None:
+    """Raise MachineError for a guest that is off, moving or busy, whose state says nothing about its patch."""
+    seen = sight.look(context.pve)
+    if seen.is_stopped or context.journal.facts.was_stopped:
+        raise MachineError("The guest is stopped, so it was not looked at.")
+    if why := seen.moved or seen.busy:
+        raise MachineError(why)
+
+
+def _adopted(context: JobContext, plan: RegressionPlan, period: Period | None) -> Period | None:
+    """Return the period of a newer patch that another node has run, or an agent of an earlier release."""
+    if period is not None and any(patch.id == plan.patch_id for patch in period.patches):
+        return None
+    own = BaselineStore.of(context).read(context.job.vmid, plan.patch_id)
+    if own is not None and period is not None:  # that patch had nothing to observe
+        return None
+    baseline = own or carrying.unpack(plan.carried, plan.patch_id)
+    if baseline is None or (period is not None and baseline.before.time <= period.patches[-1].began):
+        return None
+    packages = [PackageChange(name=name[:255], version=version[:255]) for name, version in baseline.packages.items()]
+    return opening.extended(context, None, baseline, packages)

@@ -1,0 +1,168 @@
+"""Begin or extend a target's observation period when a patch has passed."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure import probe, target_query
+from nanny_ops.machine.procedure.health import baseline as health_baseline
+from nanny_ops.machine.procedure.health import uses
+from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.regressions import changes, events, states, stops
+from nanny_ops.machine.procedure.regressions.period import KEPT, GoodDays, ObservedPatch, Period, PeriodStore
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.regression import COUNTED, MAX_ENTRIES, SuspectedUpdate
+from nanny_ops.protocol.text import clock
+
+#: The probes that only read, and whose result does not depend on the time of day.
+_PROBES = ("unit", "tcp", "http")
+#: Seconds after a patch within which a boot is taken for its own.
+REBOOT_WITHIN = 12 * 3600
+
+
+def after_patch(context: JobContext, packages: Sequence[PackageChange]) -> None:
+    """Keep the good state and the updates of a patch that stays installed, and report the services that use them."""
+    facts = context.journal.facts
+    if facts.watch_after is None or facts.watch_after.result == "broken" or facts.rolled_back is not None:
+        return
+    if facts.out_of_sight or context.is_clone or context.cancelled:
+        return
+    baseline = BaselineStore.of(context).read(context.job.vmid, context.job.job_id) or health_baseline.of_job(context)
+    if baseline is None:
+        return
+    try:
+        period = extended(context, _stored(context), baseline, packages)
+        if period is None:
+            return
+        if period.patches[-1].id == baseline.order_id:
+            context.remember(service_updates=period.patches[-1].users)
+        PeriodStore.of(context).write(replace(_with_told(context, period), probes=_probes(context, period)))
+    except OSError as error:  # the result of the patch matters more
+        context.log(error)
+        context.notes.append(f"The target is not observed further, since the node cannot write: {error.strerror}.")
+
+
+def after_later_check(context: JobContext) -> None:
+    """Count the reboot of a patch as a part of it, and leave to its rollout what a later health check has found."""
+    period = _stored(context)
+    baseline = BaselineStore.of(context).read(context.job.vmid, context.plan.verifies)
+    if period is None or baseline is None or period.patches[-1].id != baseline.order_id:
+        return
+    patch, last = period.patches[-1], baseline.last
+    if last is not None and last.boot != patch.boot and last.time - patch.ended < REBOOT_WITHIN:
+        period = replace(period, patches=[*period.patches[:-1], replace(patch, ended=last.time, boot=last.boot)])
+        period = replace(period, good_days=events.with_own_work(period.good_days, [(patch.ended, last.time)]))
+    try:
+        PeriodStore.of(context).write(_with_told(context, period))
+    except OSError as error:
+        context.log(error)
+
+
+def extended(
+    context: JobContext, earlier: Period | None, baseline: Baseline, packages: Sequence[PackageChange]
+) -> Period | None:
+    """Return a period with a further patch; one that only takes updates back, or changes nothing, adds none."""
+    before = baseline.before
+    if not before.time or (earlier and earlier.patches[-1].id == baseline.order_id):
+        return earlier
+    if earlier and (earlier.system != before.served.system or not earlier.is_due(context.now())):
+        earlier = None
+    patch = _to_patch(context, baseline, packages)
+    if earlier is not None:
+        earlier = replace(earlier, good_days=events.with_own_work(earlier.good_days, [(patch.began, patch.ended)]))
+    own = {changes.bare(one.name) for one in packages}
+    if not (patch.updates or patch.images or patch.applications):
+        if earlier is None or not own:
+            return earlier
+        (answer,) = target_query.run_queries(context.target, [changes.query(patch.began)])
+        return changes.noted(earlier, changes.read(answer), own)
+    days = GoodDays(patch_id=patch.id, began=patch.began, ended=patch.ended, log_sizes=before.logs)
+    queries = [changes.query(patch.began), uses.query(patch.began, uses.ALL, has_systemd=before.has_systemd)]
+    if context.job.regression_check is None:  # a check reads the logs itself, if it may
+        queries.append(events.query(days, before))
+    listed, used, *logs = target_query.run_queries(context.target, queries)
+    found = changes.read(listed)
+    versions = {name: version for name, version in found.versions.items() if name in own}
+    patch = replace(patch, versions=versions, users=uses.by_service(used, [one.name for one in patch.updates]))
+    days = events.read(days, logs[0]).good_days if logs else days
+    period = Period(patches=[patch], good_state=replace(baseline, last=None), good_days=days)
+    return changes.noted(_joined(context, earlier, period) if earlier else period, found, own)
+
+
+def _to_patch(context: JobContext, baseline: Baseline, packages: Sequence[PackageChange]) -> ObservedPatch:
+    last = baseline.last or baseline.before
+    facts, began = context.journal.facts, baseline.before.time
+    if facts.downgrade_runs and facts.began:  # each has moved the baseline's clock to its own end
+        began = min(began, last.time - clock.age_seconds(clock.parse_stamp(facts.began), context.now()))
+    kept = [one for one in packages if not any(update.has(one.name) for update in facts.downgraded)]
+    updates = [
+        SuspectedUpdate(name=one.name, version=one.version, old_version=one.old_version, patch_id=baseline.order_id)
+        for one in kept
+        if one.action != "downgrade" and context.plan.downgrade is None
+    ]
+    return ObservedPatch(
+        id=baseline.order_id,
+        at=context.now(),
+        began=began,
+        ended=last.time,
+        boot=last.boot,
+        updates=updates,
+        images=baseline.images,
+        applications=baseline.applications,
+    )
+
+
+def _joined(context: JobContext, earlier: Period, new: Period) -> Period:
+    """Return both periods as one. The state before the new patch becomes the good one only if it has lost nothing."""
+    now = context.now()
+    open_ones = [one for one in earlier.regressions if one.is_open]
+    blamed = {suspect.patch_id for one in open_ones for suspect in one.suspects}
+    patches = [patch for patch in earlier.patches if patch.is_observed(now) or patch.id in blamed]
+    period = replace(earlier, patches=[*patches, *new.patches][-MAX_ENTRIES:])
+    good, before = earlier.good_state.before, new.good_state.before
+    is_outdated = before.time - good.time > KEPT.total_seconds()
+    has_open_state = any(one.signal not in (*COUNTED, "probe") for one in open_ones)
+    stopped = stops.on_purpose(context.target, good, before)
+    losses = states.losses(earlier, before, stopped, health_baseline.unsteady(context, earlier.good_state))
+    if is_outdated or not (has_open_state or losses):
+        period = replace(period, good_state=new.good_state, told=[])
+    has_open_count = any(one.signal in COUNTED and not one.is_weak for one in open_ones)
+    if not has_open_count and (days := _next_good_days(context, earlier, new)):
+        return replace(period, good_days=days)
+    return period
+
+
+def _next_good_days(context: JobContext, earlier: Period, new: Period) -> GoodDays | None:
+    """Return the days before the new patch; None if something has begun to fail in them, as since the last check."""
+    days = earlier.good_days
+    if not any(patch.id == days.patch_id and patch.is_observed(context.now()) for patch in earlier.patches):
+        return new.good_days
+    (answer,) = target_query.run_queries(context.target, [events.query(days, new.good_state.before)])
+    if not events.read(days, answer).is_calm:
+        return None
+    return events.with_events(new.good_days, days.events)
+
+
+def _with_told(context: JobContext, period: Period) -> Period:
+    lost = [change.name for change in context.journal.facts.changes_after or () if change.lost]
+    open_ones = {one.subject for one in period.regressions if one.is_open}
+    return replace(period, told=sorted({*period.told, *lost} - open_ones))
+
+
+def _probes(context: JobContext, period: Period) -> list[Probe]:
+    """Return the patch's probes that have passed at some time; a patch without any leaves those of the last one."""
+    passed = {result.name for result in context.probes if result.stage == "after" and result.healthy}
+    planned = [one for one in context.plan.probes if one.kind in _PROBES]
+    if not planned:
+        return period.probes
+    return [one for one in planned if probe.display_name(one) in passed or one in period.probes]
+
+
+def _stored(context: JobContext) -> Period | None:
+    try:
+        return PeriodStore.of(context).read()
+    except MachineError as error:
+        context.log(error)
+        return None

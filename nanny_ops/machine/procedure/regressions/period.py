@@ -1,0 +1,132 @@
+"""What a node keeps of a target's observation period; times are seconds since 1970 by the target's clock."""
+
+import contextlib
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Self
+
+import msgspec
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.logs.counts import Events
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.system import atomic_file
+from nanny_ops.machine.trust.policy import HOST
+from nanny_ops.protocol.application import ImageUpdate
+from nanny_ops.protocol.patch_report import Suspect
+from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.regression import OBSERVATION_PERIOD, LaterChange, Regression, ServiceUpdates, SuspectedUpdate
+
+FOLDER = "observations"
+#: For how long a symptom is followed, and a file that no job writes is kept; a monthly job has run again by then.
+KEPT = timedelta(days=35)
+#: The last daily check may come a day after the period's end, and is the first to see its last hours.
+_OBSERVED = OBSERVATION_PERIOD + timedelta(days=1)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ObservedPatch:
+    """A patch that has passed its health check."""
+
+    id: str
+    #: Its end by the node's clock.
+    at: datetime
+    began: int
+    #: The end of its health check, or of the check after its reboot; and the boot at that time.
+    ended: int
+    boot: str = ""
+    updates: list[SuspectedUpdate] = field(default_factory=list)
+    #: The versions of those packages in the spelling of ``changes.sh``.
+    versions: dict[str, str] = field(default_factory=dict)
+    images: list[ImageUpdate] = field(default_factory=list)
+    applications: list[Suspect] = field(default_factory=list)
+    users: list[ServiceUpdates] = field(default_factory=list)
+
+    def is_observed(self, now: datetime) -> bool:
+        """Return whether a new symptom is still put down to it."""
+        return now - self.at <= _OBSERVED
+
+
+@dataclass(frozen=True, kw_only=True)
+class GoodDays:
+    """The events in the logs before a patch; they are kept, since logs rotate and a journal may not survive a boot."""
+
+    patch_id: str
+    began: int
+    ended: int
+    events: list[Events] = field(default_factory=list)
+    log_sizes: dict[str, int] = field(default_factory=dict)
+    #: When each later patch and check began and ended; their restarts and questions leave lines in the logs too.
+    own_work: list[tuple[int, int]] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Period:
+    """The recent patches of a target, its last good state, and its symptoms."""
+
+    #: The oldest first; never empty.
+    patches: list[ObservedPatch]
+    #: Each is that before the latest patch which found nothing lost.
+    good_state: Baseline
+    good_days: GoodDays
+    #: The names of the losses that a patch has reported itself.
+    told: list[str] = field(default_factory=list)
+    probes: list[Probe] = field(default_factory=list)
+    #: All installed packages as they were last read, and the changes among them that no observed patch has made.
+    versions: dict[str, str] = field(default_factory=dict)
+    package_changes: list[LaterChange] = field(default_factory=list)
+    #: When each package was last found in another version.
+    changed_at: dict[str, int] = field(default_factory=dict)
+    regressions: list[Regression] = field(default_factory=list)
+
+    @property
+    def system(self) -> str:
+        """Return a word that differs for another guest with the same number."""
+        return self.good_state.before.served.system
+
+    def is_due(self, now: datetime) -> bool:
+        """Return whether a check has anything to look for."""
+        return self.patches[-1].is_observed(now) or any(one.is_open for one in self.regressions)
+
+
+@dataclass(frozen=True)
+class PeriodStore:
+    """The file of one target below a state directory; only a job that holds the target's lock writes it."""
+
+    state_dir: Path
+    vmid: int | None
+
+    @classmethod
+    def of(cls, context: JobContext) -> Self:
+        """Return the store of a job's target."""
+        return cls(context.directory.parent.parent, context.job.vmid)
+
+    def read(self) -> Period | None:
+        """Return the period; None if there is none. Raises MachineError."""
+        try:
+            return msgspec.json.decode(self._path.read_bytes(), type=Period)
+        except FileNotFoundError:
+            return None
+        except (OSError, msgspec.DecodeError) as error:
+            message = "The node's record of the days before the patch is unreadable; the next patch replaces it."
+            raise MachineError(message) from error
+
+    def write(self, period: Period) -> None:
+        """Replace the period, and remove the old ones of other targets. Raises OSError."""
+        self._path.parent.mkdir(mode=0o700, exist_ok=True)
+        atomic_file.replace(self._path, msgspec.json.encode(period))
+        oldest = self._path.stat().st_mtime - KEPT.total_seconds()
+        for other in self._path.parent.iterdir():
+            with contextlib.suppress(FileNotFoundError):  # the job of another target is at work too
+                if other.stat().st_mtime < oldest:
+                    other.unlink()
+
+    def remove(self) -> None:
+        """Forget the period. Raises OSError."""
+        self._path.unlink(missing_ok=True)
+
+    @property
+    def _path(self) -> Path:
+        return self.state_dir / FOLDER / f"{HOST if self.vmid is None else self.vmid}.json"

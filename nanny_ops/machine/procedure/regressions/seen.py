@@ -1,0 +1,22 @@
+"""The readings of one check together."""
+
+from dataclasses import dataclass, field
+
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.regressions.changes import Changes
+from nanny_ops.machine.procedure.regressions.symptom import Symptom
+
+
+@dataclass(frozen=True, kw_only=True)
+class Seen:
+    """All that one check has read."""
+
+    symptoms: list[Symptom]
+    changes: Changes
+    #: None if the states were not read.
+    look: Look | None = None
+    may_read_logs: bool = True
+    has_read_logs: bool = False
+    #: As in ``States``.
+    stopped: set[str] = field(default_factory=set)
+    unsettled: set[str] = field(default_factory=set)

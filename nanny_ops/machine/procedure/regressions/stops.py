@@ -1,0 +1,56 @@
+"""Tell the services that the admin has stopped, disabled or removed from those that have died."""
+
+import signal
+
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.health.container import Container
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.unit import Unit
+from nanny_ops.machine.procedure.target_query import Commands, Query
+
+#: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
+_LAST_WORDS = 'journalctl -q -o cat -n 2 _PID=1 "UNIT=$1"'
+#: The exit codes that ``docker stop`` leaves.
+_OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
+MAX_ASKED = 20
+
+
+def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
+    """Return those services and timers, and the jobs of such timers. It calls the target only if a service is down."""
+    stopped: set[str] = set()
+    doubtful: list[Unit] = []
+    for item in before.served.items:
+        present = now.served.find(item.kind, item.name)
+        if item.kind not in ("service", "timer") or not item.works or (present and present.works):
+            continue
+        old, unit = before.find(item.name), now.find(item.name)
+        if old is None or not old.has_status or old.is_at_work:
+            continue
+        if unit is None or _is_plainly_stopped(old, unit, has_booted=now.boot != before.boot):
+            stopped |= {item.name, item.name.replace(".timer", ".service")}
+        elif unit.name.endswith(".service") and not unit.is_on_its_way:
+            doubtful.append(unit)
+    queries = [Query(argv=["sh", "-c", _LAST_WORDS, "last_words", unit.name], seconds=5) for unit in doubtful]
+    for unit, answer in zip(doubtful, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
+        if _was_told_to_stop(unit, answer.output if answer.code == 0 else ""):
+            stopped.add(unit.name)
+    return stopped
+
+
+def _is_plainly_stopped(old: Unit, unit: Unit, *, has_booted: bool) -> bool:
+    if isinstance(unit, Container):
+        return unit.exit_status in _OF_DOCKER_STOP and not unit.is_on_its_way
+    if unit.load in ("not-found", "masked") or (old.is_enabled and not unit.is_enabled):
+        return True
+    if unit.active != "inactive":
+        return False
+    is_left_by_boot = has_booted and not old.at_boot
+    return is_left_by_boot or not unit.name.endswith(".service") or unit.exit_status in (signal.SIGTERM, signal.SIGINT)
+
+
+def _was_told_to_stop(unit: Unit, journal: str) -> bool:
+    """Ask the journal, since Java has "failed" after each stop, and a daemon that SIGHUP kills has "succeeded"."""
+    lines = [line for line in journal.splitlines() if ": Consumed " not in line]
+    if not lines:
+        return unit.active != "failed"
+    return lines[-1].startswith("Stopped ")

@@ -1,0 +1,237 @@
+"""The regression check over a week of patches; ``tests/machines/test_regression_check.py`` has a real guest."""
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.interface.plan import Plan, RegressionPlan
+from nanny_ops.machine.investigation import patch_reading
+from nanny_ops.machine.procedure.health import carrying
+from nanny_ops.machine.procedure.health.logs import reading
+from nanny_ops.machine.procedure.health.logs.counts import Counts, Events
+from nanny_ops.machine.procedure.regressions import check, symptom
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.machine.trust import regression_check
+from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED, Regression
+from tests.unit.machine.procedure.regressions.week import Week
+from tests.unit.machine.procedure.stage import UNIT, ended
+
+APP, JOB, HOUR, DAY = "app.service", "export.service", 3600, 86_400
+
+
+class Guest(Week):
+    """A guest with a service of the package ``app``, and a job that calls ``tool``."""
+
+    def __init__(self, directory: Path) -> None:
+        super().__init__(directory)
+        self.versions = {"app": "1", "tool": "1", "other": "1"}
+        self.state, self.file_state, self.last_words, self.system = "active", "enabled", "", "a"
+        self.back_at = float("inf")
+        self.runs: list[tuple[int, bool]] = []
+        self.edits: list[str] = []
+        self.scripts: list[str] = []
+        self._usual, self.play.target.one = self.play.target.one, self._answer
+
+    def now(self) -> int:
+        return int(self.play.time.now)
+
+    def after(self, seconds: int) -> "Guest":
+        self.play.time.now += seconds
+        return self
+
+    def patch(self, action: str = "upgrade", **versions: str) -> None:
+        self.after(HOUR).versions |= versions
+        self.run_patch(lambda: [{"name": name, "version": new, "action": action} for name, new in versions.items()])
+        self.after(HOUR)
+
+    def run_job(self, *, works: bool) -> None:
+        self.runs.append((self.after(HOUR).now(), works))
+
+    def read_logs(self, began: int) -> reading.Reading:
+        def counted(runs: list[tuple[int, bool]]) -> list[Events]:
+            good, bad = ([time for time, works in runs if works is result] for result in (True, False))
+            last_good, last_bad = max(good, default=0), max(bad, default=0)
+            streak = [time for time in bad if time > last_good]
+            times = {"first_bad": min(bad, default=0), "streak_began": min(streak, default=0)}
+            counts = Counts(len(good), len(bad), len(bad), len(streak), last_good=last_good, last_bad=last_bad, **times)
+            return [Events("job", JOB, "", JOB, counts)] if runs else []
+
+        before = [run for run in self.runs if run[0] < began]
+        return reading.Reading(counted(before), counted(self.runs[len(before) :]), time=self.now())
+
+    def _answer(self, argv: Sequence[str]) -> ProcessResult:
+        state = "active" if self.now() >= self.back_at else self.state
+        sub = {"active": "running", "failed": "failed", "inactive": "dead"}[state]
+        service = "" if state == "inactive" else f"service {APP} {sub} app {APP}\n"
+        self.play.target.serving = f"{service}end {self.system}\n"
+        unit = [APP, APP, "simple", state, sub, "success", self.file_state, "loaded", "0", "7", *[""] * 11]
+        uses = [f"{APP} unit app 0", f"{JOB} called tool 0"]
+        packages = [f"package {name} {version}" for name, version in self.versions.items()]
+        rows = {
+            "units": [f"now\t{self.now()}\tboot", "\t".join(["unit", *unit]), "end"],
+            "changes": [f"now {self.now()}", *packages, *self.edits, "end"],
+            "uses": [row for row in uses if {"--all", row.split()[0]} & set(argv)],
+            "last_words": [self.last_words],
+            "sources": argv[5:6],
+        }
+        self.scripts += argv[3:4]
+        return ended(0, "\n".join(rows[argv[3]]).encode()) if argv[3:] and argv[3] in rows else self._usual(argv)
+
+
+@pytest.fixture
+def guest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guest:
+    made = Guest(tmp_path)
+    monkeypatch.setattr(reading, "read", lambda answer: made.read_logs(int(answer.output)))
+    made.run_job(works=True)
+    made.patch(app="2", tool="2", other="2")
+    return made
+
+
+def names(regression: Regression) -> list[str]:
+    return [one.name for one in regression.suspects]
+
+
+@pytest.mark.safeguard
+def test_a_service_that_dies_by_day_is_named_with_its_update_and_is_not_started(guest: Guest) -> None:
+    assert guest.firm() == {}
+    guest.after(10 * HOUR).state = "failed"
+    found = guest.firm()[APP]
+    assert (found.state, found.patch_id, names(found)) == (FAILS, "job-1", ["app"])
+    assert not {"start", "restart"} & set(guest.scripts)
+    guest.state = "active"
+    assert guest.firm()[APP].state == ENDED
+
+
+def test_a_restart_in_passing_is_no_regression(guest: Guest) -> None:
+    guest.state, guest.back_at = "failed", guest.now() + 10
+    assert guest.firm() == {}
+
+
+@pytest.mark.parametrize(
+    ("state", "file_state", "last_words", "is_lost"),
+    [
+        ("inactive", "enabled", "Stopped app.service.", False),
+        ("failed", "enabled", "Stopped app.service.\napp.service: Consumed 3s CPU time.", False),
+        ("failed", "disabled", "", False),
+        ("inactive", "enabled", "app.service: Deactivated successfully.", True),
+    ],
+)
+def test_only_a_service_that_has_ended_by_itself_is_a_regression(
+    guest: Guest, state: str, file_state: str, last_words: str, is_lost: bool
+) -> None:
+    guest.state, guest.file_state, guest.last_words = state, file_state, last_words
+    assert bool(guest.check().regressions) is is_lost
+
+
+@pytest.mark.parametrize("versions", [{}, {"other": "3"}])
+def test_the_next_patch_does_not_take_an_unnoticed_loss_for_the_good_state(guest: Guest, versions: dict) -> None:
+    guest.state = "failed"
+    guest.run_job(works=False)
+    guest.patch(**versions)
+    found = guest.firm()
+    assert (found[APP].patch_id, names(found[APP])) == ("job-1", ["app"])
+    assert (found[JOB].patch_id, names(found[JOB])) == ("job-1", ["tool"])
+
+
+def test_a_weekly_job_is_blamed_on_an_earlier_patch_although_its_log_is_gone(guest: Guest) -> None:
+    guest.runs.clear()
+    guest.after(DAY).patch(other="3")
+    assert guest.period().good_days.patch_id == "job-2"
+    guest.after(4 * DAY).run_job(works=False)
+    assert names(guest.firm()[JOB]) == ["tool"]
+
+
+def test_after_a_downgrade_a_job_stays_open_until_it_has_run(guest: Guest) -> None:
+    guest.run_job(works=False)
+    assert guest.firm()[JOB].state == FAILS
+    guest.patch("downgrade", tool="1")
+    found = guest.firm()[JOB]
+    assert (found.state, found.suspects[0].is_installed) == (UNUSED, False)
+    guest.run_job(works=False)
+    assert guest.firm()[JOB].state == FAILS
+    guest.after(9 * DAY).run_job(works=True)
+    assert guest.firm()[JOB].state == ENDED
+
+
+def test_later_changes_of_the_admin_are_named(guest: Guest) -> None:
+    guest.versions["plugin"] = "1"
+    guest.edits = [f"edited {guest.now()} {path}" for path in ("/etc/app/app.conf", "/etc/apparmor.d/other")]
+    guest.state = "failed"
+    assert [one.name for one in guest.firm()[APP].later_changes] == ["/etc/app/app.conf", "plugin"]
+
+
+def test_a_probe_of_the_patch_runs_by_day_too(guest: Guest) -> None:
+    guest.probes.append(UNIT)
+    guest.patch(app="3")
+    guest.play.target.works_with = ()
+    assert [one.version for one in guest.firm()[f"unit {APP}"].suspects] == ["3"]
+
+
+def test_a_patch_that_was_rolled_back_is_not_blamed(guest: Guest) -> None:
+    guest.versions, guest.state = dict.fromkeys(guest.versions, "1"), "failed"
+    assert guest.firm() == {}
+
+
+def test_after_the_observation_period_nothing_runs_in_the_guest(guest: Guest) -> None:
+    guest.after(9 * DAY).scripts.clear()
+    assert guest.firm() == {}
+    assert guest.scripts == []
+
+
+def test_another_guest_with_the_same_number_is_not_compared(guest: Guest) -> None:
+    guest.system, guest.state = "b", "failed"
+    result = guest.check()
+    assert (result.patch_ids, result.regressions, result.unread) == ([], [], [check.REPLACED])
+
+
+def test_a_stopped_guest_stays_stopped_and_keeps_its_regression(guest: Guest) -> None:
+    guest.state = "failed"
+    guest.check()
+    guest.play.node.running = False
+    result = guest.check()
+    assert [one.state for one in result.regressions] == [FAILS]
+    assert result.unread
+    assert not guest.play.node.running
+
+
+@pytest.mark.parametrize("may_read_logs", [True, False])
+def test_another_node_compares_with_the_carried_state(guest: Guest, tmp_path: Path, may_read_logs: bool) -> None:
+    guest.run_job(works=False)
+    moved = Guest(tmp_path / "other").after(DAY)
+    moved.versions, moved.state = guest.versions, "failed"
+    assert moved.check(patch_id="job-1").unread == [check.NO_RECORD]
+    carried = carrying.pack(guest.period().good_state)
+    result = moved.check(patch_id="job-1", carried=carried, may_read_logs=may_read_logs)
+    assert sorted(map(names, result.regressions)) == ([["app"], ["tool"]] if may_read_logs else [["app"]])
+    assert bool({"sources", "evidence"} & set(moved.scripts)) is may_read_logs
+
+
+def test_a_damaged_record_is_reported_until_the_next_patch(guest: Guest, tmp_path: Path) -> None:
+    next((tmp_path / "observations").iterdir()).write_text("{")
+    assert guest.check().unread
+    guest.patch(app="3")
+    assert guest.firm() == {}
+
+
+@pytest.mark.safeguard
+def test_a_check_gets_no_right_that_the_policy_withholds(guest: Guest) -> None:
+    claimed = RegressionPlan(alone=True, is_allowed=True, may_read_logs=True)
+    job = guest.context(Plan(start_stopped=True), dry_run=True, regression_check=claimed).job
+    job = regression_check.bounded(job, Policy(operations=frozenset({"patch"}), modes=frozenset({"dry-run"})))
+    assert (job.plan, job.regression_check) == (None, RegressionPlan(alone=True))
+    assert guest.check(is_allowed=False).unread == [check.FORBIDDEN]
+
+
+def test_an_investigation_finds_a_regression_before_any_check_and_stores_nothing(guest: Guest) -> None:
+    guest.state = "failed"
+    recent = patch_reading.compared(guest.play.target, guest.period(), guest.play.now())
+    assert [(one.key in recent.current, names(one)) for one in recent.regressions] == [(True, ["app"])]
+    assert guest.period().regressions == []
+
+
+def test_a_quote_has_no_address_of_a_client_and_no_query_string() -> None:
+    quote = "12:30:45 Pool::get failed for 203.0.113.9, 2001:db8::7, anna@example.test at /a?name=x on 127.0.0.1"
+    found = symptom.bounded(Regression(key="", signal="", subject="", quote=quote))
+    assert found.quote == "12:30:45 Pool::get failed for ..., ..., ... at /a?... on 127.0.0.1"
