@@ -18,7 +18,7 @@ _PARTS = {
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),
     "plugins": ("own_program",),
-    "signs": ("log_files", "telling", "log_lines/repeats"),
+    "signs": ("log_files", "telling", "logs/vocabulary.awk", "log_lines/repeats"),
 }
 #: The scripts that ask the init system, through the functions in the folder ``init``.
 _ASK_INIT = (

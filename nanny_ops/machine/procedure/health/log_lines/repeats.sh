@@ -1,6 +1,6 @@
-# shellcheck shell=sh disable=SC2016
+# shellcheck shell=sh disable=SC2016,SC2154
 # Print the kinds of lines that repeat in each log, and the logs that show mail or uploads from outside.
-# repeats.py reads the rows. Follows log_files.sh.
+# repeats.py reads the rows. Follows log_files.sh and logs/vocabulary.awk.
 #
 # The kind of a request is its method and path, and that of another line its first four words; neither has digits. Only
 # a checksum of it is printed. A line's tone is "bad", "good" or "plain".
@@ -14,12 +14,15 @@ repeats_reader='
         if (source ~ /^container:/) { gsub(/172\.[0-9.]+/, "", text); if (text !~ /[0-9]\.[0-9]+\.[0-9]+\.[0-9]/) return 0 }
         return text !~ /(^|[^0-9.])127\.0\.[0-9]+\.[0-9]|(^|[^0-9a-f])::1([^0-9a-f]|$)/
     }
-    function read_request(text,    words, status) {
-        if (!match(text, /(get|head|post|put|patch|delete|propfind|report) \/[^ ]* (http\/[0-9.]+"? )?[1-5][0-9][0-9]( |$)/)) return 0
-        status = words[split(substr(text, RSTART, RLENGTH), words, " ")] + 0
-        sub(/\?.*/, "", words[2]); gsub(/[a-f-]*[0-9][0-9a-f-]*/, "", words[2])
-        form = "request"; kind = words[1] " " substr(words[2], 1, 80); tone = status >= 400 ? "bad" : "good"
-        if (status < 400 && words[1] ~ /^(post|put|patch|delete)$/ && is_from_outside(text)) intake[source "\tweb"] = clock[source]
+    function read_request(text,    asked) {
+        if (!is_request(line)) return 0
+        sub(/\?.*/, "", path); path = tolower(path); gsub(/[a-f-]*[0-9][0-9a-f-]*/, "", path)
+        form = "request"; kind = tolower(method) " " substr(path, 1, 80); tone = status >= 400 ? "bad" : "good"
+        # Many clients send their password only when they are asked for it, and that question is no refusal.
+        asked = source "\trequest\tbad\t" kind
+        if (status < 400 && last_status[asked] == 401 && asked in count && clock[source] - at[asked, count[asked]] <= 3 && !--count[asked]) delete count[asked]
+        last_status[asked] = status
+        if (status < 400 && method ~ /^(POST|PUT|PATCH|DELETE)$/ && is_from_outside(text)) intake[source "\tweb"] = clock[source]
         # The check asks the front page itself, and knows better what may change there.
         if (status == 429 || (kind ~ /^(get|head) \/$/ && (status == 401 || text !~ /" "/))) kind = ""
         # A restart ends the session of a browser that was left open.
@@ -28,14 +31,10 @@ repeats_reader='
     }
     function read_words(text,    words) {
         if (text ~ /[0-9a-z]: client=| <= .* h=/ && is_from_outside(text)) intake[source "\tmail"] = clock[source]
-        gsub(/(^| )(0|no|without) (error|fail|warn|reject|drop)[a-z]*|(err|fail|warn|reject|drop)[a-z]*"?[=:] ?(0|null|<?nil|none|false|"")/, " ", text)
-        gsub(/[a-z]*[0-9][a-z0-9]*/, " ", text); gsub(/[^a-z]+/, " ", text)
-        text = " " text " "
+        text = words_of(text)
         sub(/^ +((mon|tue|wed|thu|fri|sat|sun) )?((jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec) )?/, " ", text)
-        tone = "plain"
-        if (text ~ / (ok|success[a-z]*|succeeded|accepted|done|completed?|finished|stored|saved|sent|delivered|processed|handled|served|synced) /) tone = "good"
-        if (text ~ / (warn|warning|wrn) / && tone == "plain" && text !~ /deprecat/) tone = "bad"
-        if (text ~ /error |exception | (err|fatal|fail[a-z]*|reject[a-z]*|refus[a-z]*|denied|declined|forbidden|unauthori[sz]ed|invalid|unsupported|unable|cannot|could not|timed out|not (authori[sz]ed|allowed|accepted|stored|saved|sent)) /) tone = "bad"
+        tone = tone_of(text)
+        if (tone == "warning") tone = "bad"
         sub(/^( (time|timestamp|ts|level|info|msg|message))+ /, " ", text)
         split(text, words, " ")
         form = "line"; kind = words[1] == "" ? "" : substr(words[1] " " words[2] " " words[3] " " words[4], 1, 80)
@@ -55,7 +54,7 @@ repeats_reader='
             if (id in printed || (last < now - 200 && part[3] != "bad")) continue
             if (wanted_tone == "" ? !index(" " habits " ", " " checksum(part[4]) " ") : part[3] != wanted_tone || count[id] < 2) continue
             row = sprintf("repeats\t%s\t%s\t%s\t%s\t%d\t%.0f\t%.0f\t%d\t%s", part[1], part[2], part[3], checksum(part[4]),
-                count[id], at[id, 1] + shift, last, period(id), habits != "" && last >= now - 200 ? said[id] : "")
+                count[id], at[id, 1] + shift, last, period(id), habits != "" && last >= now - 200 ? substr(masked(said[id]), 1, 200) : "")
             if (wanted_tone != "" && (size > 6000 || ++rows[part[1], wanted_tone] > 12)) continue
             size += length(row); printed[id] = 1
             if (size < 7000) print row
@@ -80,7 +79,7 @@ repeats_reader='
         if (kind == "" || (source ~ /^container:/ && form != "request")) next
         id = source "\t" form "\t" tone "\t" kind
         if (!(id in count) || clock[source] - at[id, count[id]] > 1) { count[id]++; at[id, count[id]] = clock[source] }
-        if (tone == "bad") { gsub(/[\t\r]/, " ", line); gsub(/\?[^ ]+/, "", line); said[id] = substr(line, 1, 200) }
+        if (tone == "bad") said[id] = line
     }
     END {
         print_kinds(""); print_kinds("bad"); print_kinds("good")
@@ -114,5 +113,5 @@ repeats() { # the checksums of the kinds that are printed in any case
             stat -c 'file	%Y	%n' "$file" && tail -c 60000 "$file" | tr -d '\0' | sed 's/^/ /'
             echo
         done
-    } | awk -v now="$(date +%s)" -v habits="$*" "$repeats_reader"
+    } | awk -v now="$(date +%s)" -v habits="$*" "$vocabulary$repeats_reader"
 }

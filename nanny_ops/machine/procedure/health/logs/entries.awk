@@ -18,7 +18,7 @@ function see_journal(text,    time) {
 function see_syslog(time, text) {
     if (time >= journal_begins || !match(text, / [^ ]+: /)) return
     owner = pid = substr(text, RSTART + 1, RLENGTH - 3); text = substr(text, RSTART + RLENGTH)
-    sub(/[[\/].*/, "", owner); sub(/^[^[]*\[?/, "", pid); pid += 0
+    sub(/(\[|\/).*/, "", owner); sub(/^.*\[/, "", pid); pid += 0
     if (owner == "systemd") { if (pid == 1 && has(text, "[^ ]+[.]service")) see_unit(time, found, text); return }
     if (owner in service_of) owner = service_of[owner]
     stamp_of(text); see(time, unstamped)
@@ -36,7 +36,7 @@ function keep(text,    time) {
 # A program may have another zone than its machine. The last line of a file was written when the file was, which shows it.
 function find_zone(    ahead, rounded) {
     ahead = stamps[last_stamped] - written; rounded = 900 * int((ahead + 90450) / 900) - 90000
-    return !zoned[last_stamped] && (ahead - rounded) ^ 2 < 100 && rounded ^ 2 <= 50400 ^ 2 ? rounded : local_zone
+    return !zoned[last_stamped] && is_within(ahead - rounded, 10) && is_within(rounded, 50400) ? rounded : local_zone
 }
 function end_file(    i, time) {
     if (last_stamped && !(family in zones)) zones[family] = find_zone()

@@ -2,7 +2,7 @@
 BEGIN {
     define(WORK, "logins", "login logon logged auth authentication authenticate authenticated authorized authorised password publickey credentials sasl connected")
     define(WORK, "deliveries", "delivered delivery deliver dsn rcpt lmtp lda")
-    define(WORK, "queries", "query reply cached")
+    define(WORK, "queries", "query")
     define(WORK, "transfers", "upload uploaded download transfer")
     define(FILLER, 1, "info notice debug log warn warning error err for from the to of in as with")
     own_spans = split(own, span, " ")
@@ -65,12 +65,13 @@ function see_cron(text,    word, total, i, name, run) {
     moment = success_at[run]; fail(success_id[run], "always", text, text ~ /failed/); success_id[run] = ""
 }
 
-# Many servers name the client only in the line before.
+# Many servers name the client only in the line before. Neither the answer of a name server nor a version is a client.
 function find_client(text, time) {
+    sub(/ is [0-9a-f.:]+$/, "", text)
     names_client = has(text, "[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+") && substr(" " text, RSTART, 1) != "/"
     if (!names_client) names_client = text ~ /::|:[0-9a-f]+:[0-9a-f]+:[0-9a-f]+:/ && has(text, "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]:[0-9a-f]*:[0-9a-f]*:?[0-9a-f]*|::1")
     if (names_client) { last_client[source] = found; last_client_at[source] = time }
-    client = (time - last_client_at[source]) ^ 2 <= 9 ? last_client[source] : ""
+    client = is_within(time - last_client_at[source], 3) ? last_client[source] : ""
 }
 
 # A request counts for its route, and for all routes with the same first part, since some paths never come twice.
@@ -79,7 +80,8 @@ function see_request(text,    name, id, group, is_browser) {
     name = route(path); id = key("request", method " " name); is_browser = index(text, "Mozilla/")
     group = key("request", method " " (has(name, "^/[^/]+/") ? found : "/") "...")
     # Behind a proxy all clients have one address.
-    if (has(text, "\" \"[A-Za-z-]+")) client = client found
+    if (status < 400 && period == "before") known[source, client] = 1
+    if (has(text, "\" \"[A-Za-z]+")) client = client found
     if (status < 400) {
         succeed(id); succeed(group); answered[source, name, client, int(moment)] = 1
         if (period == "before") known[id, client] = known[group, client] = known[source, client] = served[source, path] = 1
@@ -96,7 +98,7 @@ function see_request(text,    name, id, group, is_browser) {
 function kind_of(text,    word, total, i, result, taken) {
     gsub(/\[[^]]*\]|"[^"]*"| '[^']*'|<[^>]*>|\([^)]*\)|=[^ ]*|[^ ]*[\/@][^ ]*| (for|user|as|from) [^ ]+/, " ", text)
     total = split(words_of(text), word, " ")
-    for (i = 1; i <= total && taken < 5; i++) if (!(word[i] in FILLER)) result = result (taken++ ? " " : "") word[i]
+    for (i = 1; i <= total && taken < 5; i++) if (!(word[i] in FILLER)) result = result "" (taken++ ? " " : "") word[i]
     return result
 }
 # Lines that differ only in their numbers are classified once.
@@ -107,7 +109,9 @@ function classify(text, shape,    words, word, n, tone, work) {
     sub(/.*[ =<'"]/, "", user_by[shape])
     gsub(/\/[^ ]*|<[^>]*>/, " ", text); words = words_of(text); tone = tone_of(words)
     for (n = split(words, word, " "); n; n--) if (word[n] in WORK && work != "deliveries") work = WORK[word[n]]
-    if (tone == "plain" && (words ~ / login user | logged in | client connected from | (reply|cached|config) .*is / || text ~ / => /)) tone = "good"
+    if (text ~ /^[^ ]+ (=>|==|[*][*]) [^ ]/) { work = "deliveries"; tone = text ~ /=>/ ? "good" : "bad" }
+    if (text ~ /^(reply|cached|config) [^ ]+ is | query: /) { work = "queries"; if (text !~ /error is/) tone = "good" }
+    if (tone == "plain" && words ~ / login user | logged in | client connected from /) tone = "good"
     if (tone == "good" && words ~ / (re)?(start|load)| (stop|shut|listen|init|checkpoint)/) tone = "plain"
     if (words ~ / no auth attempts | (statement|detail) | deprecat/ && text !~ /ERROR/) tone = "plain"
     tone_by[shape] = tone; work_by[shape] = work
@@ -125,6 +129,8 @@ function see_crash(text,    lower) {
 function see_words(text,    shape, work) {
     if (text ~ /^ *[{]|msg=/ && (shape = field(" " text, "msg|message|event")) != "")
         text = field(" " text, "level|severity|lvl") " " shape " " field(text, "err|error")
+    # The last file of a traceback may lead to the package.
+    if (sub(/^ *File "/, "", text)) { sub(/".*/, "", text); frames[source] = text ~ /^\// ? text : ""; return }
     shape = text = substr(text, 1, 500); gsub(/[1-9][0-9A-Fa-f]*/, "1", shape)
     if (!(shape in tone_by)) classify(text, shape)
     kind = key("error_line", kind_by[shape]); user = user_by[shape]; work = work_by[shape]
@@ -132,9 +138,13 @@ function see_words(text,    shape, work) {
     if (text ~ /exited: .*not expected|respawning /) { crash(text, 0); return }
     if (tone_by[shape] == "good") {
         if (work != "") succeed(key("request", work))
-        kind = key("work", kind_by[shape]); succeed(kind); examples[kind] = text; work_source[kind] = source; work_of[kind] = work
+        # A name server may log a query before it knows the result. The names that were asked are private.
+        if (work == "queries") asked[source, client, int(moment)] = text ~ / query: / ? successes : 0
+        else { kind = key("work", kind_by[shape]); succeed(kind); examples[kind] = text; work_source[kind] = source }
         if (period == "before") { known[source, client] = known_user[source, user] = 1; if (user != "") names_users[source] = 1; if (client != "") names_clients[source] = 1 }
     } else if (tone_by[shape] == "bad") {
+        if (work == "queries") success_id[asked[source, client, int(moment)]] = ""
+        if (frames[source] != "" && text ~ /^ *[A-Za-z._]+(:|$)/) { text = substr(text, 1, 190) " in " frames[source]; frames[source] = "" }
         fail(kind, "line", text, 0); examples[kind] = text; errors[kind, period]++; work_of[kind] = work
         # One refusal may take several lines.
         if (!((source, work, int(moment)) in refusal)) refusal[source, work, int(moment)] = kind
@@ -145,7 +155,7 @@ function see_words(text,    shape, work) {
 function see(time, text) {
     if (owner == "kernel") {
         # A node's kernel also logs the crashes in its containers.
-        if (is_node || text !~ /segfault at|traps: / || !has(text, "[^ []+\\[")) return
+        if (is_node || text !~ /segfault at|traps: / || !has(text, "[A-Za-z0-9._-]+\\[")) return
         owner = service_of[substr(found, 1, length(found) - 1)]
         if (owner == "") return
     }

@@ -20,13 +20,16 @@ function owner_of(path,    i, stem, at, best, name) {
     return name
 }
 # Of a large file: its end, and six pieces at growing distances from it, which reach both the last hours and the days before.
-function pieces(blocks, share,    last, i, text, at, free, size) {
-    last = int(share / 2) + 1; size = int(share / 12) + 1
-    for (i = 6; i; i--) {
-        at = int(blocks - last * (blocks / last) ^ (i / 6) + 0.5)
+# BusyBox may be built without powers, so the factor is found by trying.
+function pieces(blocks, share,    last, size, step, distance, i, at, free, text) {
+    last = int(share / 2) + 1; size = int(share / 12) + 1; distance = blocks
+    for (step = 1; last * step * step * step * step * step * step < blocks; ) step += 0.01
+    for (i = 0; i < 6; i++) {
+        at = int(blocks - distance); distance /= step
         if (at >= free && at + size <= blocks - last) { text = text at ":" size " "; free = at + size }
     }
-    return text (blocks - last) ":" last
+    at = blocks - last
+    return text at ":" last
 }
 $1 == "service" { service[++services] = $2 }
 $1 == "open" { writer[family_of(rest(2))] = $2 }

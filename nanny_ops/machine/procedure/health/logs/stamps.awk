@@ -1,4 +1,5 @@
 # The time of a line. Old versions of mawk have no mktime. Follows vocabulary.awk.
+function is_within(value, limit) { return value <= limit && value >= -limit }
 function midnight(year, month, day) {
     if (month < 3) { year--; month += 12 }
     return 86400 * (365 * year + int(year / 4) - int(year / 100) + int(year / 400) + int((153 * month - 457) / 5) + day - 719469)
@@ -27,7 +28,7 @@ function day_of(text,    part, month, year) {
 # Return the seconds since 1970, or 0. Sets "has_zone", and "unstamped" to the rest of the line.
 function stamp_of(text,    at, date, part, rest, time) {
     unstamped = text; has_zone = 1
-    if (text ~ /^[[{1]/ && has(text, "(^\\[?|\"(ts|time|timestamp)\": ?)1[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]")) {
+    if (text ~ /^\[?[{1]/ && has(text, "(^\\[?|\"(ts|time|timestamp)\": ?)1[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]")) {
         if (RSTART == 1) sub(/^[^ ]* /, "", unstamped)
         return substr(found, length(found) - 9) + 0
     }

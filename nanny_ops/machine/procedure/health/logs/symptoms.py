@@ -19,8 +19,12 @@ QUIET = 48 * 3600
 LONG_RECOVERY = 15
 #: Failing requests, and kinds of error lines, that are told of one service.
 MAX_OF_SERVICE = 3
-#: Seconds between a failure and an error line that may explain it.
-NEARBY = 120
+#: Seconds between a failure and an error line that may explain it: of the same service, and of another.
+NEARBY, AT_ONCE = 120, 2
+#: Runs before the patch above which the next run of a job comes soon enough to wait for it.
+FREQUENT = 100
+#: Seconds that one burst of restarts may take.
+BURST = 300
 _PATH = re.compile(r"(?<![\w/])/(?:usr|opt|lib|bin|sbin|etc|srv|root|home|var/www)/[\w.+/-]*\w")
 
 
@@ -51,20 +55,25 @@ class Symptom:
         return self.ability == "error_line"
 
 
-def symptoms(reading: Reading, stored_before: Iterable[Events] = ()) -> list[Symptom]:
+def symptoms(
+    reading: Reading, stored_before: Iterable[Events] = (), later_patches: Sequence[int] = ()
+) -> list[Symptom]:
     """Return the state of each subject that has events since the patch, the failing ones first.
 
     ``stored_before`` is from an earlier reading, since logs are rotated and a journal may not outlast a reboot.
+    ``later_patches`` are the times of further patches; a first use that fails after one of them is judged as such.
     """
     by_size = sorted([*stored_before, *reading.before], key=lambda one: one.counts.good + one.counts.bad)
     history = {one.key: one.counts for one in by_size}
     new_errors = [one for one in reading.since if one.signal == "error_line" and one.key not in history]
-    judged = [(one, _state(history.get(one.key, Counts()), one, reading)) for one in reading.since]
-    judged.sort(key=lambda pair: (pair[1] != "fails", _is_broad(pair[0]), -pair[0].counts.bad))
+    pairs = [_around_its_patch(history.get(one.key, Counts()), one, later_patches) for one in reading.since]
+    pairs.sort(key=lambda pair: (_is_broad(pair[1]), -pair[1].counts.bad))
+    judged = [(_state(before, events, reading), before, events) for before, events in pairs]
+    judged.sort(key=lambda one: one[0] != "fails")
     found: dict[tuple[str, str, str], Symptom] = {}
     told = Counter[tuple[str, str]]()
-    for events, state in judged:
-        symptom = _symptom(history.get(events.key, Counts()), events, state, new_errors)
+    for state, before, events in judged:
+        symptom = _symptom(before, events, state, new_errors)
         if state == "fails" and symptom.ability in ("request", "error_line"):
             service = symptom.ability, events.owner or events.log
             told[service] += 1
@@ -72,6 +81,17 @@ def symptoms(reading: Reading, stored_before: Iterable[Events] = ()) -> list[Sym
                 symptom = replace(symptom, state="unused")
         found.setdefault((symptom.ability, symptom.subject, symptom.owner), symptom)
     return list(found.values())
+
+
+def _around_its_patch(before: Counts, events: Events, patches: Sequence[int]) -> tuple[Counts, Events]:
+    """Return the events divided at a later patch, if one lies between the last success and the present failures."""
+    counts = events.counts
+    if not counts.good or not any(counts.last_good <= time <= counts.streak_began for time in patches):
+        return before, events
+    earlier_failures = before.bad + counts.bad - counts.streak
+    earlier = Counts(good=before.good + counts.good, bad=earlier_failures, recovered=1, last_good=counts.last_good)
+    later = replace(counts, good=0, between=0, bad=counts.streak, first_bad=counts.streak_began)
+    return earlier, replace(events, counts=replace(later, certain=min(counts.certain, counts.streak)))
 
 
 def _is_broad(events: Events) -> bool:
@@ -85,6 +105,11 @@ def _state(before: Counts, events: Events, reading: Reading) -> State:
         return "works"
     if _is_doubtful(events, reading):
         return "unused"
+    if events.signal == "job" and before.good > FREQUENT and counts.bad == 1:
+        return "unused"
+    is_worse = counts.bad >= comparison.SURGE * before.bad or (counts.certain and not before.certain)
+    if events.signal == "process" and is_worse:
+        before = Counts()
     if events.signal == "request":
         # Refusals between successes are those of single clients, such as one with an old password.
         events = replace(events, counts=replace(counts, bad=max(counts.streak, counts.certain)))
@@ -107,13 +132,20 @@ def _is_doubtful(events: Events, reading: Reading) -> bool:
     counts = events.counts
     if events.signal == "request":
         return counts.good > 0 and events.quote.endswith((" 404", " 410"))  # the page was deleted later
-    if counts.bad == 1 and not counts.certain:  # one kill, or one run of cron with output
+    if events.signal == "process" and not counts.certain and (counts.bad == 1 or _was_brief(events, reading)):
         return True
     if events.signal in ("process", "error_line") and (sample := reading.sampled.get(events.log or events.owner)):
         # At its present rate, the lines that were read of the days before must have had it three times.
         lines_before, lines_since = sample
         return counts.bad * lines_before < 3 * lines_since
     return False
+
+
+def _was_brief(exits: Events, reading: Reading) -> bool:
+    """Return whether a service has ended only in one burst and served much later, as when its database restarts."""
+    counts = exits.counts
+    successes = (one.counts.last_good for one in reading.since if one.owner == exits.owner)
+    return counts.last_bad - counts.first_bad < BURST and max(successes, default=0) > counts.last_bad + BURST
 
 
 def _symptom(before: Counts, events: Events, state: State, new_errors: Sequence[Events]) -> Symptom:
@@ -139,14 +171,17 @@ def _symptom(before: Counts, events: Events, state: State, new_errors: Sequence[
 
 
 def _explanations(events: Events, new_errors: Sequence[Events]) -> list[str]:
-    """Return the new error lines of the same service around its last failure, the likeliest first."""
-    if not events.owner:
-        return []
+    """Return the new error lines around the last failure, the likeliest first."""
     counts = events.counts
-    own = [one for one in new_errors if one.owner == events.owner and one.quote]
+    own = [one for one in new_errors if one.owner and one.owner == events.owner]
     near = [one for one in own if one.counts.first_bad - NEARBY <= counts.last_bad <= one.counts.last_bad + NEARBY]
+    if not near and "/" in events.subject:  # the application behind a proxy, or the log of a cron job
+        near = [one for one in new_errors if abs(one.counts.last_bad - counts.last_bad) <= AT_ONCE]
+        near = [one for one in near if events.signal == "request" or not one.owner]
+        if len({one.owner or one.log for one in near}) > 1:
+            return []
     near.sort(key=lambda one: (-min(one.counts.bad, counts.bad), -len(one.quote)))
-    return [one.quote for one in near]
+    return [one.quote for one in near if one.quote]
 
 
 def _sentences(before: Counts, events: Events) -> tuple[str, str]:

@@ -3,7 +3,8 @@ function period_at(time) { return time < began ? "before" : "since" }
 function is_known(n) { return (sources[n], clients[n]) in known }
 function is_stranger(n) {
     if (users[n] != "" && sources[n] in names_users && !((sources[n], users[n]) in known_user)) return 1
-    return clients[n] != "" && !is_known(n) && (sources[n] in names_clients || work_of[kinds[n]] == "logins")
+    if (clients[n] == "" || is_known(n)) return 0
+    return sources[n] in names_clients || (work_of[kinds[n]] == "logins" && clients[n] !~ /^((10|127|192.168|172.(1[6-9]|2.|3[01]))[.]|f[de]|::1)/)
 }
 function is_new(n) { return !((kinds[n], "before") in errors) }
 # For a request, the rule is its status, the kind its route, and the user its whole path.
@@ -15,7 +16,7 @@ function request_counts(n,    id, status, second) {
     if ((status == 404 || status == 410) && !((sources[n], users[n]) in served)) return 0
     if ((id, clients[n]) in known) return 1
     if (status < 500) return 0
-    return is_known(n) || (!(id in is_group) && guesses[clients[n]] < 3 && (users[n] !~ /\?/ || (sources[n], users[n]) in served))
+    return (is_known(n) && (!(id in is_group) || guesses[clients[n]] < 3)) || (!(id in is_group) && guesses[clients[n]] < 3 && (users[n] !~ /\?/ || (sources[n], users[n]) in served))
 }
 function counts(n) {
     if (rules[n] == "always") return 1

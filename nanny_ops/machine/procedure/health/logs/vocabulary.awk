@@ -7,7 +7,7 @@ BEGIN {
     define(TONE, "warning", "warn warning wrn")
     define(TONE, "bad", "err error exception fatal crit critical emerg severe panic fail fails failed failing failure failures")
     define(TONE, "bad", "reject rejects rejected rejecting refuse refuses refused refusing denied declined forbidden unauthorized")
-    define(TONE, "bad", "unauthorised invalid incorrect unsupported unable cannot deferred bounced servfail")
+    define(TONE, "bad", "unauthorised invalid incorrect unsupported unable cannot defer deferred bounced servfail")
     define(AFTER_NOT, 1, "allowed permitted supported")
     define(METHOD, 1, "GET HEAD POST PUT PATCH DELETE PROPFIND PROPPATCH REPORT MKCOL MKCALENDAR MOVE COPY LOCK CONNECT")
 }
@@ -30,9 +30,9 @@ function is_request(text,    word, head) {
     }
     do {
         if (!match(text, /[A-Z][A-Z][A-Z]+/)) return 0
-        method = substr(text, RSTART, RLENGTH); head = head substr(text, 1, RSTART - 1); text = substr(text, RSTART + RLENGTH)
+        method = substr(text, RSTART, RLENGTH); head = head substr(text, 1, RSTART + RLENGTH - 1); text = substr(text, RSTART + RLENGTH)
     } while (!(method in METHOD))
-    if (head ~ /request: "$/) return 0
+    if (head ~ /request: "[A-Z]+$/) return 0
     path = field(head text, "uri|url|path|request_uri|RequestPath")
     status = field(head text, "status|status_code|statusCode|DownstreamStatus|code") + 0
     if (path == "") {
@@ -41,9 +41,9 @@ function is_request(text,    word, head) {
     }
     gsub(/\\/, "", path); sub(/^(https?:\/\/)?[^\/]*\/?/, "/", path)
     if (!status) {
-        gsub(/[0-9]+ (bytes|ms)/, "", text)
-        if (has(text " ", "[ ([][2-5][0-9][0-9][] ),]") || has(head, "_/[2-5][0-9][0-9] ") || has(" " head, "[ [][2-5][0-9][0-9][] ]"))
-            status = substr(found, length(found) - 3, 3) + 0
+        gsub(/[0-9]+ (bytes|ms)/, "", text); sub(/.*TCP_[A-Z_]+\//, "", head)
+        text = text " " head " "; gsub(/[(),]/, " ", text)
+        if (has(text, " [2-5][0-9][0-9] ")) status = found + 0
     }
     return status >= 100 && status < 600
 }
@@ -57,7 +57,7 @@ function route(text,    part, total, i, result) {
         if (part[i] !~ /^v[0-9]$/ && (part[i] ~ /[^A-Za-z._-]|[A-Z].*[A-Z]/ || length(part[i]) > 19)) part[i] = "*"
         result = result "/" part[i]
     }
-    return routes[text] = result (total > 5 ? "/*" : "")
+    return routes[text] = result "" (total > 5 ? "/*" : "")
 }
 
 # Return the words of a line in lower case, between blanks, without those that have digits or say that nothing has failed.
@@ -88,7 +88,7 @@ function masked(text,    word, result) {
         text = substr(text, 1, RSTART + RLENGTH - 1) "*"
     gsub(/[A-Za-z0-9.-]+\[[0-9a-f]*[.:][0-9a-f.:]+\]|[^ <(=]+@[^ >),]+/, "*", text)
     gsub(/[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+/, "*", text)
-    gsub(/(rhost|helo|client|session|user|username)=[^ ,]+/, "*", text); gsub(/from [A-Za-z0-9-]+\.[A-Za-z0-9.-]+/, "from *", text)
+    gsub(/(rhost|helo|client|session|r?user|username)=[^ ,]+/, "*", text); gsub(/from [A-Za-z0-9-]+\.[A-Za-z0-9.-]+/, "from *", text)
     while (match(text, /[A-Za-z0-9+:]+/)) {
         result = result substr(text, 1, RSTART - 1); word = substr(text, RSTART, RLENGTH); text = substr(text, RSTART + RLENGTH)
         if (word ~ /(^|:)[0-9a-fA-F]*::[0-9a-fA-F:]*$|:.*:.*:.*:.*:/ || (length(word) > 11 && word ~ /[0-9][A-Za-z]+[0-9]/) || length(word) > 31) word = "*"

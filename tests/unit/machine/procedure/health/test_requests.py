@@ -20,6 +20,7 @@ from tests.unit.machine.procedure.health.test_lost_function import watch
 from tests.unit.machine.procedure.health.test_serving import OLD
 
 pytestmark = pytest.mark.process
+READER = compact(shell._part("logs/vocabulary.awk") + shell._part("log_lines/repeats"))
 STORED, REJECTED = "[INFO] reading 17 stored", "[WARNING] request rejected"
 
 
@@ -47,7 +48,7 @@ class Log:
         self.file.write_text("".join(lines))
         utime(self.file, (0, PATCH + seconds[-1]))
         journal, files = (":", 'echo "$0"') if is_file else ('cat "$0"', ":")
-        script = compact((Path(shell.__file__).parent / "log_lines/repeats.sh").read_text())
+        script = READER
         script += f"\nrecent_journal() {{ {journal}; }}; recent_files() {{ {files}; }}; date() {{ echo {PATCH + at}; }}"
         script += "; recent_containers() { :; }"
         argv = [*self.shell, "-c", f'{script}; repeats "$@"', str(self.file), *habits]
@@ -84,6 +85,23 @@ def test_a_log_that_changes_is_judged_by_both_its_old_and_new_lines(
     tmp_path: Path, old: str, new: str, result: str
 ) -> None:
     log = Log(tmp_path, old, new)
+    assert watch(log.at, log.before).result == result
+
+
+def radicale(*statuses: str) -> str:
+    """Return the lines of Radicale 3.1 for one visit of a client."""
+    head = "[1587/Thread-9 (process_request_thread)] [INFO] PROPFIND"
+    asked = f"{head} request for '/anna/' with depth '0' received from 192.0.2.7 using 'curl/7.88.1'"
+    answered = f"{head} response status for '/anna/' with depth '0' in 0.001 seconds:"
+    return "\n".join(f"{asked}\n{answered} {status}" for status in statuses)
+
+
+@pytest.mark.parametrize("challenge", [(), ("401 Unauthorized",)], ids=["password at once", "password when asked"])
+@pytest.mark.parametrize(("status", "result"), [("401 Unauthorized", "broken"), ("207 Multi-Status", "healthy")])
+def test_a_status_in_the_own_words_of_an_application_counts(
+    tmp_path: Path, challenge: tuple[str, ...], status: str, result: str
+) -> None:
+    log = Log(tmp_path, radicale(*challenge, "207 Multi-Status"), radicale(*challenge, status))
     assert watch(log.at, log.before).result == result
 
 
@@ -135,7 +153,7 @@ def container_rows(its_shell: list[str], line: str, at: int) -> list[str]:
     """Return the rows for the container db, which has logged a line every ten seconds, as ``docker logs -t`` has it."""
     times = (datetime.fromtimestamp(PATCH + second, UTC) for second in range(at - 30, at + 1, 10))
     log = "\n".join(f"{time:%FT%T}.123456789Z {line}" for time in times)
-    script = compact((Path(shell.__file__).parent / "log_lines/repeats.sh").read_text())
+    script = READER
     script += f"""
         recent_journal() {{ :; }}; recent_files() {{ :; }}; date() {{ echo {PATCH + at}; }}
         grep() {{ [ "$2" = dockerd ] || command grep "$@"; }}
