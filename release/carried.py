@@ -2,7 +2,7 @@
 
 ``python -m release.carried --write`` writes them into the role: each assembled patch script, and one data file with the
 distributions of each script, the code that supervises a script in a target, and the patterns of secrets. It also
-copies the module that compares profiles. ``--check`` compares them.
+copies the modules that compare profiles. ``--check`` compares them.
 """
 
 import json
@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from nanny_ops.diagnosis import profile
+from nanny_ops.diagnosis import comparison, profile
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.targets import container_scripts, script_run, target
 from nanny_ops.patch_scripts.assembled import assembled, scripts
@@ -21,16 +21,20 @@ from nanny_ops.protocol.text import redaction
 from release.source import ROOT
 
 FOLDER = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/patch/files"
-PROFILE_MODULE = FOLDER.parents[2] / "plugins/plugin_utils/profile.py"
-_HEAD = b"""# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
+_PLUGIN_UTILS = "ansible_collections.nanny.ops.plugins.plugin_utils"
+_HEAD = """# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-# A copy of nanny_ops/diagnosis/profile.py, written by ./run docs.
+# A copy of nanny_ops/diagnosis/{}, written by ./run docs.
 """
 
 
-def profile_module() -> bytes:
-    """Return the content of :data:`PROFILE_MODULE`."""
-    return _HEAD + Path(profile.__file__).read_bytes()
+def modules() -> dict[Path, bytes]:
+    """Return the copies of the modules by their paths."""
+    copies = {}
+    for source in (Path(comparison.__file__), Path(profile.__file__)):
+        text = source.read_text().replace("from nanny_ops.diagnosis import", f"from {_PLUGIN_UTILS} import")
+        copies[FOLDER.parents[2] / "plugins/plugin_utils" / source.name] = (_HEAD.format(source.name) + text).encode()
+    return copies
 
 
 def data() -> dict[str, Any]:
@@ -85,10 +89,11 @@ def main(arguments: list[str]) -> int:
     """Write with ``--write``, compare with ``--check``; return an exit code."""
     if arguments == ["--write"]:
         write()
-        PROFILE_MODULE.write_bytes(profile_module())
+        for path, content in modules().items():
+            path.write_bytes(content)
         return 0
     if arguments == ["--check"]:
-        if found := differing() + [PROFILE_MODULE.name] * (PROFILE_MODULE.read_bytes() != profile_module()):
+        if found := differing() + [path.name for path, content in modules().items() if path.read_bytes() != content]:
             sys.stderr.write(f"The role patch has outdated files ({', '.join(found)}); type ./run docs\n")
         return 1 if found else 0
     sys.stderr.write("usage: python -m release.carried --write | --check\n")

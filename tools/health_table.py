@@ -1,7 +1,8 @@
 """The differences that the health check counts, with the seconds that the code lets each of them last."""
 
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, RETRYING, SILENT, WRONG
-from nanny_ops.machine.procedure.health.services import LOOP
+from nanny_ops.machine.procedure.health.kinds.services import LOOP
+from nanny_ops.machine.procedure.health.relapses import OFTEN
 from tools.generated_page import table
 
 #: A difference, and the seconds after which it counts: one time, or the shortest and the longest.
@@ -21,6 +22,7 @@ _BROKEN_SERVICES: Rows = {
 
 _LOST_SERVICES: Rows = {
     "A page gives 403 or 404, is empty, or shows a program's error, PHP source or the server's welcome page.": (WRONG,),
+    f"A page [fails now and then](#relapses), {OFTEN} times or more.": (2 * WRONG,),
     "A page gives 503, or fails on a server that passes requests to other machines.": (SILENT,),
     "A restarted service lacks a Unix socket or UDP port, or another one a public TCP port below 10000.": (
         WRONG,
@@ -40,6 +42,7 @@ _LOST_SERVICES: Rows = {
 
 _DEGRADED_SERVICES: Rows = {
     "Any other listener is closed, or a local one has another name.": (WRONG, RETRYING),
+    "A page or a check of your own has [failed between two good answers](#relapses).": (WRONG, 2 * WRONG),
     "A check of your own warns, or a process beside the main one of a service is suspended.": (WRONG,),
     "A service keeps ending without a failure, or no longer logs its regular successes.": (RETRYING,),
     "The clients of a restarted MQTT or AMQP broker, or all three or more of an unknown service, stay away.": (SILENT,),

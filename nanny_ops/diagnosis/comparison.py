@@ -72,6 +72,9 @@ class Rule:
 
 
 STATE = Rule()
+_UNREPORTED = Rule(proves_repair=False)
+#: Not every look shows it, so only its failure counts.
+_SIGN = Rule(is_state=False, proves_repair=False)
 #: The abilities that are no plain :data:`STATE`. Their words are stored, and read by later releases: never change one.
 ABILITIES: dict[str, Rule] = {
     # Events that are counted in logs.
@@ -81,12 +84,28 @@ ABILITIES: dict[str, Rule] = {
     ),
     "does not crash": Rule(is_state=False, min_successes=0, forgiven_failures=0),
     "is not logged": Rule(is_state=False, min_successes=0, forgiven_failures=0, min_failures=3),
+    # What only a comparison with the look before the patch can use.
+    "runs": _UNREPORTED,
+    "loaded": _UNREPORTED,
+    "listens": _UNREPORTED,
+    "is assigned": _UNREPORTED,
+    "is read": _SIGN,
+    "is reached": _SIGN,
+    "active": _SIGN,
+    "ends well": _SIGN,
+    "not unhealthy": _SIGN,
+    "is set up": _SIGN,
+    "is found": _SIGN,
+    "lacks flaw": _SIGN,
+    "accepts connections": _SIGN,
+    "has clients": _SIGN,
+    "logs no errors": Rule(is_state=False, min_successes=0, proves_repair=False),
 }
 
 
 def rule_of(ability: str) -> Rule:
-    """Return the rule of an ability."""
-    return ABILITIES.get(ability, STATE)
+    """Return the rule of an ability; a colon sets off its object, as in ``listens: 80``."""
+    return ABILITIES.get(ability.partition(":")[0], STATE)
 
 
 @dataclass

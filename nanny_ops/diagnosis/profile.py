@@ -1,14 +1,16 @@
 """The profile of a target, which lists what it serves, and the comparison of two profiles.
 
 ``patch_scripts/profile.sh`` describes the rows. The Ansible collection has a copy of this module, so it imports only
-the standard library.
+the standard library and ``comparison``, which is copied too.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
+
+from nanny_ops.diagnosis import comparison
 
 KINDS = ("service", "cluster", "port", "socket", "timer", "page")
 #: Maximum number of rows of a profile, and of changes that a sentence names.
@@ -138,9 +140,30 @@ def page(url: str, status: int | None, content_type: str, flaw: str = "") -> Ite
     return Item("page", re.sub(r"[^!-~]", "_", url)[:2048], NO_ANSWER if status is None else state)
 
 
+def observe(item: Item) -> Iterator[comparison.Observation]:
+    """Yield the abilities of an item."""
+    can = {"up": item.works}
+    if item.kind == "port":
+        can["public"] = not item.on_loopback
+    if item.kind == "page":
+        can[f"gives: {item.state}"] = item.works
+    for ability, works in can.items():
+        yield comparison.Observation(item.kind, item.name, ability, works, owner=item.unit, value=item.state)
+
+
+def has_lost(item: Item, present: Item | None) -> bool:
+    """Return whether the present item of a name lacks an ability of an earlier one."""
+    return bool(comparison.compare(comparison.usual(observe(item)), observe(present) if present else ()))
+
+
+def new_items(before: Profile, after: Profile) -> list[Item]:
+    """Return the items that have appeared."""
+    return [item for item in after.items if before.knows(item) and not before.find(item.kind, item.name)]
+
+
 def compare(before: Profile, after: Profile) -> list[Change]:
     """Return the changes, losses first. A job that fails meanwhile is none, since it runs by itself."""
-    new = [item for item in after.items if before.knows(item) and not before.find(item.kind, item.name)]
+    new = new_items(before, after)
     changes = [change for item in before.items if (change := change_of(item, before.items, after, new))]
     changes += filter(None, map(arrival, new))
     changes += uncompared(before, after)
@@ -157,12 +180,16 @@ def uncompared(before: Profile, after: Profile) -> list[Change]:
 
 def change_of(item: Item, earlier: Sequence[Item], now: Profile, new: Sequence[Item]) -> Change | None:
     """Return how one of the ``earlier`` items differs now; ``new`` is what has appeared since."""
-    if not item.works or not now.knows(item):
-        return None
     present = now.find(item.kind, item.name)
-    if present and (present.works or item.kind != "cluster"):
-        return difference(item, present)
-    if item.state in ("on_demand", "starting"):
+    return describe_loss(item, earlier, now, new) if has_lost(item, present) else drift(item, present)
+
+
+def describe_loss(item: Item, earlier: Sequence[Item], now: Profile, new: Sequence[Item]) -> Change | None:
+    """Return the change of an item that has lost an ability; None if its absence says nothing."""
+    present = now.find(item.kind, item.name)
+    if present and item.kind != "cluster":
+        return _worsening(item, present)
+    if not now.knows(item) or item.state in ("on_demand", "starting"):
         return None
     if heir := successor(item, earlier, now, new):
         return Change(item, "replaced", False, f"was replaced by {heir.label}")
@@ -173,21 +200,23 @@ def change_of(item: Item, earlier: Sequence[Item], now: Profile, new: Sequence[I
     return Change(item, "gone", True, f"is closed{moved}")
 
 
-def difference(item: Item, present: Item) -> Change | None:
-    """Return how an item that works differs from the present one of its name."""
-    if present.state in _FAILED:
-        return Change(item, "failed", present.state == "failed", "has failed")
+def _worsening(item: Item, present: Item) -> Change:
     if item.kind == "port":
-        return _port_difference(item, present)
-    if item.state == present.state:
-        return None
-    if item.kind == "cluster":
-        return Change(item, "changed", False, f"has moved from port {item.state} to {present.state}")
+        return Change(item, "loopback", True, f"listened on {_hosts(item)} and now listens only on {_hosts(present)}")
     if item.kind == "page":
         same_status = item.state[:3] == present.state[:3]
         lost = same_status or not present.works or present.state[0] == "4"
         return Change(item, "changed", lost, f"gave {_answer(item)} and now gives {_answer(present)}")
-    return None
+    return Change(item, "failed", present.state == "failed", "has failed")
+
+
+def drift(item: Item, present: Item | None) -> Change | None:
+    """Return how an item that works has changed without a loss."""
+    if present is None or present == item or not item.works or has_lost(item, present):
+        return None
+    if item.kind == "cluster" and item.state != present.state:
+        return Change(item, "changed", False, f"has moved from port {item.state} to {present.state}")
+    return _port_drift(item, present) if item.kind == "port" else None
 
 
 def arrival(item: Item) -> Change | None:
@@ -216,9 +245,7 @@ def losses(texts: Sequence[str]) -> str:
     return f"Lost since the patch: {listed(texts, '; ')}." if texts else ""
 
 
-def _port_difference(item: Item, present: Item) -> Change | None:
-    if present.on_loopback and not item.on_loopback:
-        return Change(item, "loopback", True, f"listened on {_hosts(item)} and now listens only on {_hosts(present)}")
+def _port_drift(item: Item, present: Item) -> Change | None:
     if _reach(item) != _reach(present):
         return Change(item, "changed", False, f"listened on {_hosts(item)} and now listens on {_hosts(present)}")
     # Where init holds a socket for a service, its program tells nothing.

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from nanny_ops.diagnosis import profile
+from nanny_ops.diagnosis import comparison, profile
 from nanny_ops.diagnosis.profile import Change, Item, Profile
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.text import clock
@@ -32,7 +32,7 @@ class Entry:
     @property
     def steady(self) -> bool:
         """Return whether it is more than something that comes and goes."""
-        return self.returns < 2 or self.seen > 4 * self.returns
+        return comparison.STATE.is_steady(self.seen, self.returns)
 
 
 @dataclass(frozen=True)
@@ -107,7 +107,7 @@ def _last_good(entries: Iterable[Entry], now: Profile, born: Mapping[tuple[str, 
 def _continues(earlier: Item, item: Item) -> bool:
     if not (earlier.works and item.works):
         return earlier.state == item.state
-    return not profile.difference(earlier, item)
+    return not profile.has_lost(earlier, item) and not profile.drift(earlier, item)
 
 
 def to_text(history: History) -> str:

@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 import pytest
 
-from nanny_ops.machine.procedure.health import look, network_reading, shell
-from nanny_ops.machine.procedure.health.network import losses
-from nanny_ops.machine.procedure.health.network_reading import Network, Peer
+from nanny_ops.machine.procedure.health import difference, look, shell
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.network_reading import Peer
 from nanny_ops.protocol.dependency import Connection
 
 pytestmark = pytest.mark.lxc
@@ -36,7 +36,7 @@ while True:
 read -r _ </run/ready
 """
 CLIENT = "bash -c 'exec 3<>/dev/tcp/192.0.2.53/5432; echo >/run/ready; exec sleep 60' & read -r _ </run/ready"
-Play = Callable[[str], list[Network]]
+Play = Callable[[str], list[Look]]
 
 
 @pytest.fixture(params=["/usr/bin", "/run/bin"], ids=["debian", "busybox"])
@@ -48,12 +48,12 @@ def play(request: pytest.FixtureRequest) -> Play:
         for name, query in queries.items()
     ]
 
-    def run(lines: str) -> list[Network]:
+    def run(lines: str) -> list[Look]:
         spaces = ["unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"]
         script = "\n".join([SETUP, *functions, lines])
         done = subprocess.run([*spaces, "sh", "-ec", script], capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stderr
-        return [network_reading.parse(part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
+        return [Look(profile_rows=[], rows=part.splitlines()) for part in done.stdout.split("=\n")[:-1]]
 
     return run
 
@@ -79,22 +79,22 @@ def play(request: pytest.FixtureRequest) -> Play:
 )
 def test_only_a_real_loss_of_the_network_is_a_finding(play: Play, lines: str, lost: str) -> None:
     before, now = play(f"{lines}; look")
-    assert before.addresses
-    assert ", ".join(one.change.item.name for one in losses.find(before, now) if one.change.lost) == lost
+    assert before.network.addresses
+    assert ", ".join(one.change.item.name for one in difference.lost_states(before, now, ())) == lost
 
 
 def test_a_connection_has_its_service_and_is_seen_after_its_end(play: Play) -> None:
     owner = ": >/etc/init.d/wiki; echo $! >/run/wiki.pid"
     kept, ended = play(f"{PEER}{CLIENT}; {owner}; look; kill $!; wait $! || true; look")
-    assert kept.outbound == [Peer("192.0.2.53", 5432, is_open=True, owner="wiki")]
-    assert ended.outbound == [Peer("192.0.2.53", 5432, is_open=False, owner="")]
+    assert kept.network.outbound == [Peer("192.0.2.53", 5432, is_open=True, owner="wiki")]
+    assert ended.network.outbound == [Peer("192.0.2.53", 5432, is_open=False, owner="")]
 
 
 def test_a_database_knows_an_idle_client_as_its_neighbour(play: Play) -> None:
     (found,) = play(f"{PEER}busybox ping -c 1 192.0.2.53; busybox httpd -p 3306; : >/etc/resolv.conf; look")
-    assert found.connections() == [Connection(address="192.0.2.53", port=3306, is_inbound=True, is_open=False)]
+    assert found.network.connections() == [Connection(address="192.0.2.53", port=3306, is_inbound=True, is_open=False)]
 
 
 def test_other_machines_are_tried_from_inside(play: Play) -> None:
     (found,) = play(f"{PEER}reach 192.0.2.53 5432 192.0.2.53 3306 192.0.2.53 dns 192.0.2.5 dns")
-    assert list(found.reached.values()) == [True, False, True, False]
+    assert list(found.network.reached.values()) == [True, False, True, False]

@@ -186,7 +186,8 @@ def test_the_scripts_read_the_same_with_each_shell_and_awk(guest: ServerGuest, t
         assert seen.served.find("socket", "/run/mysqld/mysqld.sock")
         assert "unit nginx-common" in others[0]
         lists = (seen.profile_rows, seen.units, seen.traffic, others[0].splitlines(), facts)
-        return *map(sorted, lists), seen.checks, seen.activated, seen.zones, seen.sites, seen.databases, others[1]
+        zones = seen.fields("zone", 2)
+        return *map(sorted, lists), seen.checks, seen.activated, zones, seen.sites, seen.databases, others[1]
 
     assert read(tools) == read("/opt/dash")
 

@@ -142,7 +142,7 @@ class Trial:
         failing = [name for name in probe.not_passed_before(self._clone) if name != SERVICES.kind]
         others = [probe.display_name(one) for one in plan.probes if not _is_own(one)]
         return [
-            *(["sites that other machines serve"] if "remote" in look.web else []),
+            *(["sites that other machines serve"] if look.has("web", "remote") else []),
             *(f"probe {name}" for name in (*failing, *others)),
             *(f"check {name}" for name, (code, _) in look.plugins.items() if code),
             *(f"hook {hook.script_id}" for hook in plan.hooks),

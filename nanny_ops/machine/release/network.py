@@ -5,6 +5,7 @@ The node reaches a guest without its network, so one whose interface has a new n
 
 import ipaddress
 
+from nanny_ops.diagnosis import comparison
 from nanny_ops.machine.procedure.health.network_reading import NESTED
 from nanny_ops.machine.procedure.job_context import JobContext, Skip
 from nanny_ops.machine.procedure.job_facts import NetworkItem
@@ -64,9 +65,13 @@ def is_cut_off(before: list[NetworkItem], now: list[NetworkItem]) -> bool:
     """Return whether a guest has lost its default route or all its addresses; IPv6 counts only without IPv4."""
     addresses = [item for item in before if item.kind == "address"]
     addresses = [item for item in addresses if item.is_ipv4] or addresses
-    return (_DEFAULT_ROUTE in before and _DEFAULT_ROUTE not in now) or (
-        bool(addresses) and set(addresses).isdisjoint(now)
-    )
+    missing = set(_missing(before, now))
+    return _DEFAULT_ROUTE in missing or (bool(addresses) and missing.issuperset(addresses))
+
+
+def _missing(before: list[NetworkItem], now: list[NetworkItem]) -> list[NetworkItem]:
+    had, has = ([comparison.Observation(item.kind, item.name, "up") for item in items] for items in (before, now))
+    return [NetworkItem(lost.seen.kind, lost.seen.name) for lost in comparison.compare(comparison.usual(had), has)]
 
 
 def record(context: JobContext) -> None:
@@ -85,11 +90,11 @@ def compare(context: JobContext) -> str:
         raise Skip("The addresses before the upgrade are unknown.")
     until = context.pace.tick() + PATIENCE
     context.remember(network_lost=[_UNREADABLE])  # stays if the guest cannot be asked
-    while (now := _read(context)) is None or not set(before) <= set(now):
+    while (now := _read(context)) is None or _missing(before, now):
         if context.pace.tick() >= until:
             break
         context.wait(PAUSE)
-    lost = [_loss(item) for item in before if item not in now] if now is not None else [_UNREADABLE]
+    lost = [_loss(item) for item in _missing(before, now)] if now is not None else [_UNREADABLE]
     context.remember(network_lost=lost)
     reason = f"After the reboot, {'; '.join(change.text for change in lost[:5])}."
     if now is not None and is_cut_off(before, now):

@@ -24,4 +24,4 @@ def test_uploads_are_seen_and_a_container_that_shares_its_network_keeps_running(
     restarted, signs = run_queries(guest.target, queries)
     assert restarted.output.split() == ["container:photos"]
     assert [guest.sh(f"docker logs {name} 2>&1").count(REQUEST) for name in ("vpn", "photos")] == [1, 2]
-    assert ("container:photos", "web") in Look(profile_rows=[], rows=signs.output.splitlines()).logged_intake
+    assert Look(profile_rows=[], rows=signs.output.splitlines()).has("intake", "container:photos", "web")

@@ -10,7 +10,7 @@ from release import carried
 
 def test_bundled_files_of_the_collection_are_up_to_date() -> None:
     assert carried.differing() == [], "type ./run docs"
-    assert carried.PROFILE_MODULE.read_bytes() == carried.profile_module(), "type ./run docs"
+    assert {path: path.read_bytes() for path in carried.modules()} == carried.modules(), "type ./run docs"
 
 
 def test_every_supported_patch_script_is_bundled() -> None:

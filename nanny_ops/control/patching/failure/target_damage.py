@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any, Self
 
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.diagnosis.comparison import Observation, compare, usual
 from nanny_ops.protocol.dependency import CLIENT
 from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -109,9 +110,7 @@ class Damage:
 
     def has_abilities_back(self, report: PatchReport) -> bool:
         """Return whether a report has all abilities that were lost; that needs no baseline, and holds on any node."""
-        return bool(self.abilities) and all(
-            set(lost).issubset(report.abilities.get(name, ())) for name, lost in self.abilities.items()
-        )
+        return bool(self.abilities) and not compare(usual(_observed(self.abilities)), _observed(report.abilities))
 
     def passes_own_probes(self, report: PatchReport) -> bool:
         """Return whether each of the admin's probes that had failed has passed in a report."""
@@ -131,6 +130,10 @@ class Damage:
             return False
         probed = {probe.get("unit") or f"tcp/{probe['port']}" for probe in self.probes}
         return probed <= seen and self.passes_own_probes(patch)
+
+
+def _observed(abilities: Abilities) -> list[Observation]:
+    return [Observation("", name, ability) for name, words in abilities.items() for ability in words]
 
 
 def _merged(parts: Sequence[Abilities]) -> Abilities:

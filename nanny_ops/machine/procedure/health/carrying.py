@@ -14,7 +14,8 @@ import msgspec
 
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
-from nanny_ops.machine.procedure.health.container import CONTAINER, without_error
+from nanny_ops.machine.procedure.health.container import CONTAINER
+from nanny_ops.machine.procedure.health.difference import without_quotes
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.proxmox import quorum
@@ -51,8 +52,8 @@ def for_result(context: JobContext) -> str:
 
 def pack(baseline: Baseline) -> str:
     """Return a baseline as text, without what programs in the guest have said; empty if it is too large."""
-    before = _without_words(baseline.before)
-    lasts = [None] if baseline.last is None else [_without_words(baseline.last), None]
+    before = without_quotes(baseline.before)
+    lasts = [None] if baseline.last is None else [without_quotes(baseline.last), None]
     # The last look only helps to recognise drawn ports and crashes, so it is the first to go.
     for last in lasts:
         content = msgspec.json.encode(replace(baseline, before=before, last=last))
@@ -107,25 +108,3 @@ def _is_safe(row: str) -> bool:
             return _DATABASE_SOCKET.fullmatch(socket) is not None
         case _:
             return True
-
-
-def _without_words(look: Look) -> Look:
-    """Return a look without the texts of pages, errors and replies: they may hold secrets, and are never compared."""
-    answers = {}
-    for name, answer in look.answers.items():
-        steps = {step: outcome._replace(said="") for step, outcome in answer.steps.items()}
-        answers[name] = replace(answer, steps=steps)
-    return replace(look, rows=[_row_without_words(row) for row in look.rows], texts={}, answers=answers)
-
-
-def _row_without_words(row: str) -> str:
-    fields = row.split("\t")
-    if len(fields) < 2:
-        return row
-    if fields[0] in ("answer", "plugin", "telling_journal", "telling_file", "repeats"):
-        fields[-1] = ""
-    elif fields[0] in ("check", "proof") and fields[-1].strip():  # an empty one says that the test has passed
-        fields[-1] = "it failed"
-    elif fields[0] == "container":
-        fields[-1] = without_error(fields[-1])
-    return "\t".join(fields)

@@ -50,7 +50,7 @@ class Course:
     #: In how many pauses each service has logged an error; the questions of a look cannot have caused those.
     errors_in_pauses: Counter[str] = field(default_factory=Counter)
     #: For the log and the line of each telling error: the times or places at which the looks have seen its last one.
-    tellings: dict[tuple[str, str], set[float]] = field(default_factory=dict)
+    tellings: dict[tuple[str, str], set[str]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Remember what the first look will replace."""
@@ -67,8 +67,8 @@ class Course:
         else:
             paused_at = look.time - pause + 1
             self.errors_in_pauses.update(name for name, times in look.error_times.items() if times.last > paused_at)
-        for error in (*look.telling_in_journal, *look.telling_in_files):
-            self.tellings.setdefault((error.source, error.line), set()).add(error.last)
+        for source, _kind, _first, last, line in (*look.fields("telling_journal", 5), *look.fields("telling_file", 5)):
+            self.tellings.setdefault((source, line), set()).add(last)
         earlier = self.last.units if self.last and self.last.boot == look.boot else {}
         self.busy = set()
         for name, unit in look.units.items():

@@ -12,8 +12,8 @@ from nanny_ops.machine.procedure.health import container_suspects, look, shell, 
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
+from nanny_ops.machine.procedure.health.kinds import addresses
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.network import losses as network_losses
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import LogEnds
@@ -52,7 +52,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     failing = list(dict.fromkeys([*servers, *(one.unit for one in findings if one.unit)]))[:MAX_UNITS]
     neighbours = _neighbours(baseline.before, now, failing)
     said = [*_told(baseline.before, now, findings), *_logs(context, baseline.before, now, failing + neighbours)]
-    if now.lacks_journal or not now.has_systemd:  # nothing has kept what a failed start has printed
+    if now.has("no_journal") or not now.has_systemd:  # nothing has kept what a failed start has printed
         said += _tests_of_stopped(context, now, failing)
     said = in_order(said, failing, servers)
     found = [*(one.evidence for one in said), *_statuses(now, failing)]
@@ -67,7 +67,7 @@ def collect(context: JobContext, baseline: Baseline, now: Look, findings: Sequen
     is_down = any(one.change.item.kind in ("service", "port") and one.unit in leads.units for one in findings)
     named = updater_suspects.ranked(baseline.applications, named, leads.units, is_service_down=is_down)
     # Without its network, any service of a target may fail.
-    of_network = network_losses.suspects(findings, baseline.packages)
+    of_network = addresses.suspects(findings, baseline.packages)
     named = [*of_network, *(one for one in named if one.name not in {other.name for other in of_network})]
     context.remember(suspects=named)
 
@@ -219,7 +219,7 @@ def _statuses(now: Look, failing: Sequence[str]) -> Iterator[SavedEvidence]:
     for name in failing:
         unit = now.find(name)
         if unit is not None and (status := unit.status()):
-            yield saved(name, "status", f"{status}\n{_NO_JOURNAL}" if now.lacks_journal else status, "")
+            yield saved(name, "status", f"{status}\n{_NO_JOURNAL}" if now.has("no_journal") else status, "")
 
 
 def _tests_of_stopped(context: JobContext, now: Look, failing: Sequence[str]) -> Iterator[Said]:

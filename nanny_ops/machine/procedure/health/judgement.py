@@ -16,6 +16,7 @@ from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, SILENT, Finding
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.relapses import Relapses
 from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.protocol.patch_report import LATENT
 from nanny_ops.protocol.text.plural import counted
@@ -83,6 +84,7 @@ class Judgement:
     _troubled_at: float | None = None
     #: Since when all looks have failed; None if the last one was read.
     _unread_since: float | None = None
+    _relapses: Relapses = field(default_factory=Relapses)
 
     @property
     def changes(self) -> list[Change]:
@@ -147,6 +149,9 @@ class Judgement:
         self.findings = difference.find(self.course, look, self.unsteady)
         if self.is_rolled_back or self.is_clone:
             self.findings = [_as_note_if_harmless(finding) for finding in self.findings]
+        else:
+            self._relapses.add(self.course, look, self.findings, lambda finding: self._is_excused(finding, at))
+            self.findings += self._relapses.find(self.course.before)
         self._update_timers(at, may_start=may_start)
         self._extend_limit(at)
 
@@ -281,15 +286,15 @@ class Judgement:
         """Return the seconds until a finding is due; a service that is still starting never is."""
         if finding.weight == "starting":
             return LIMIT
-        return self._since[finding.key] + finding.patience - at
+        return self._since.get(finding.key, at) + finding.patience - at
 
     def _is_excused(self, finding: Finding, at: float) -> bool:
         """Return whether something that is still starting would explain a finding.
 
         A page that answers 502 is excused while the application behind it loads, for example.
         """
-        # A service that has failed, or a broken configuration, does not mend by waiting.
-        if finding.patience <= ONCE_MORE:
+        # A service that has failed, a broken configuration or a relapse does not mend by waiting.
+        if finding.patience <= ONCE_MORE or finding.change.how == "unsteady":
             return False
         if self._is_a_server_busy(finding):
             return True

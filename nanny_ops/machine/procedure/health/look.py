@@ -24,11 +24,11 @@ from nanny_ops.protocol.text.redaction import masked_text
 #: Maximum number of characters of the names of units that a look asks for, so that it stays one call.
 MAX_NAMES = 3000
 #: What each query of a look reads, for messages.
+_OF_NEXT_START = ("what the services need to start", "virtual environments and native modules")
 _SUBJECTS = (
     "services and ports",
     "the state of each service",
-    "what the services need to start",
-    "virtual environments and native modules",
+    *_OF_NEXT_START,
     "connections and logs",
     "databases and sockets",
     "its own checks",
@@ -38,6 +38,8 @@ _SUBJECTS = (
 )
 #: Where the admin of a target keeps its own checks.
 PLUGINS = "/etc/nanny-ops/checks.d"
+#: The exit codes of monitoring plugins; any other says that a check could not run.
+OK, WARNING, CRITICAL = range(3)
 
 
 class Traffic(NamedTuple):
@@ -54,33 +56,12 @@ class LastErrors(NamedTuple):
     last: int
 
 
-class TellingError(NamedTuple):
-    """An error that is enough by itself, and that its log did not have earlier; see ``telling.sh``."""
-
-    #: The service or the log file.
-    source: str
-    kind: str
-    #: Of its first and its last line: the times in the journal, or the places in a file.
-    first: float
-    last: float
-    line: str
-
-
-class NativeModule(NamedTuple):
-    """A compiled module that is bound to one ABI of its runtime; see ``runtimes.sh``."""
-
-    path: str
-    #: The size and the time of its file.
-    stamp: str
-    #: The ABI of the runtime that is installed.
-    abi: str
-    #: yes or no; unknown if the module does not say for which ABI it was built.
-    fits: str
-
-
 @dataclass(frozen=True, kw_only=True)
 class Look:
-    """The rows that the target has printed, which is also how a look is stored."""
+    """The rows that the target has printed, which is also how a look is stored.
+
+    It parses only the rows that several modules need. Any other is read where it is used, with :meth:`fields`.
+    """
 
     profile_rows: list[str]
     #: Those of the other scripts in :func:`queries`.
@@ -134,6 +115,11 @@ class Look:
         items = (replace(item, unit=owners[item.name]) if item.name in owners else item for item in taken.items)
         return replace(taken, items=(*items, *programs))
 
+    @cached_property
+    def services(self) -> list[Item]:
+        """Return the services and containers that work."""
+        return [item for item in self.served.items if item.kind == "service" and item.works]
+
     @property
     def has_systemd(self) -> bool:
         """Return whether systemd runs the target."""
@@ -146,7 +132,7 @@ class Look:
 
     def is_log_of(self, name: str, path: str) -> bool:
         """Return whether a log file is named after a service, or gets its output."""
-        return is_log_of(name, path) or f"output\t{name}\t{path}" in self.rows
+        return is_log_of(name, path) or self.has("output", name, path)
 
     @property
     def time(self) -> int:
@@ -178,11 +164,6 @@ class Look:
         """Return the names in the configuration of the web servers."""
         return listeners.parse_sites(self.rows)
 
-    @property
-    def proxied_ports(self) -> set[str]:
-        """Return the local ports to which the configuration of a running proxy passes, such as ``tcp/3000``."""
-        return {f"tcp/{port}" for kind in ("upstream", "backend") for (port,) in self.fields(kind, 1)}
-
     @cached_property
     def next_runs(self) -> dict[str, float]:
         """Return when a timer next starts each job."""
@@ -200,21 +181,6 @@ class Look:
         return names
 
     @property
-    def port_rivals(self) -> set[str]:
-        """Return the enabled services that have failed, and have logged that their address is in use."""
-        return {name for (name,) in self.fields("port_in_use", 1)}
-
-    @property
-    def own_units(self) -> set[str]:
-        """Return the running services that are no part of the distribution."""
-        return {name for (name,) in self.fields("own", 1)}
-
-    @cached_property
-    def web(self) -> set[str]:
-        """Return ``remote`` if a web server passes requests to other machines, ``streams`` if it carries no HTTP."""
-        return {word for (word,) in self.fields("web", 1)}
-
-    @property
     def logs(self) -> dict[str, int]:
         """Return the size of each log file."""
         return {path: unit.number(size) for path, size in self.fields("log", 2)}
@@ -227,64 +193,13 @@ class Look:
     @property
     def has_journal(self) -> bool:
         """Return whether :attr:`errors` could be read."""
-        return ["journal"] not in self.fields("unread", 1) and not self.lacks_journal
-
-    @property
-    def lacks_journal(self) -> bool:
-        """Return whether systemd runs, but keeps no journal."""
-        return "no_journal" in self.rows
+        return not self.has("unread", "journal") and not self.has("no_journal")
 
     @cached_property
     def error_times(self) -> dict[str, LastErrors]:
         """Return when each service has logged its third last and its last error; 0 if that is over 3 minutes ago."""
         rows = self.fields("error_times", 3)
         return {name: LastErrors(unit.number(third), unit.number(last)) for name, third, last in rows}
-
-    @property
-    def has_telling(self) -> bool:
-        """Return whether it comes from a release that knows telling errors."""
-        return "telling" in self.rows
-
-    @property
-    def telling_in_journal(self) -> list[TellingError]:
-        """Return the telling errors since the patch that the journal of their service did not have before."""
-        return [
-            TellingError(name, kind, unit.seconds_of(first), unit.seconds_of(last), line)
-            for name, kind, first, last, line in self.fields("telling_journal", 5)
-        ]
-
-    @property
-    def journal_begins(self) -> dict[str, int]:
-        """Return the time of the oldest line of each service with a telling error, if all its lines were read."""
-        return {name: unit.number(time) for name, time in self.fields("journal_begins", 2)}
-
-    @property
-    def telling_in_files(self) -> list[TellingError]:
-        """Return the telling errors that stand only near the end of a log file."""
-        return [
-            TellingError(path, kind, unit.number(first), unit.number(last), line)
-            for path, kind, first, last, line in self.fields("telling_file", 5)
-        ]
-
-    @property
-    def file_begins(self) -> dict[str, int]:
-        """Return how far back the older copies of each log file with a telling error reach, if it has any."""
-        return {path: unit.number(time) for path, time in self.fields("file_begins", 2)}
-
-    @property
-    def unloaded_modules(self) -> set[tuple[str, str]]:
-        """Return the keys of the :attr:`native_modules` that their running service has not loaded."""
-        return {(name, package) for name, package in self.fields("unloaded", 2)}
-
-    @cached_property
-    def native_modules(self) -> dict[tuple[str, str], NativeModule]:
-        """Return the native modules by service and package."""
-        return {(name, package): NativeModule(*rest) for name, package, *rest in self.fields("native", 6)}
-
-    @property
-    def has_signs(self) -> bool:
-        """Return whether it has the rows of ``signs.sh``, which a look of an earlier release lacks."""
-        return "signs" in self.rows
 
     @cached_property
     def traffic(self) -> dict[str, Traffic]:
@@ -302,24 +217,6 @@ class Look:
         """Return those of :attr:`repeats` that show work in progress."""
         return repeats.habits(self.repeats, self.time)
 
-    @property
-    def logged_intake(self) -> list[tuple[str, str]]:
-        """Return the logs that show data from outside in the last 15 minutes, each with ``mail`` or ``web``."""
-        return [(source, kind) for source, kind in self.fields("intake", 2)]
-
-    @property
-    def statements(self) -> set[str]:
-        """Return the processes of PostgreSQL that are changing data or tables."""
-        return {pid for (pid,) in self.fields("statement", 1)}
-
-    @property
-    def stopped(self) -> dict[str, set[int]]:
-        """Return the processes that a signal has stopped, by their service."""
-        found: dict[str, set[int]] = {}
-        for pid, name in self.fields("stopped", 2):
-            found.setdefault(name, set()).add(unit.number(pid))
-        return found
-
     @cached_property
     def erring(self) -> dict[str, LastErrors]:
         """Return the log files that were written within a day, and have three errors near their end."""
@@ -335,31 +232,6 @@ class Look:
     def address(self) -> str:
         """Return the IPv4 address of the target's first interface; empty if it has none."""
         return next((text for (text,) in self.fields("address", 1) if re.fullmatch(r"\d{1,3}(\.\d{1,3}){3}", text)), "")
-
-    @property
-    def trusts_itself(self) -> bool:
-        """Return whether fail2ban, if it runs, ignores the target's own addresses."""
-        return not any(self.fields("guard", 1))
-
-    @property
-    def zones(self) -> list[tuple[str, str]]:
-        """Return the primary zones of DNS servers, each after the server's program; only the first look has them."""
-        return [(program, zone) for program, zone in self.fields("zone", 2)]
-
-    @property
-    def secondary_zones(self) -> list[tuple[str, str]]:
-        """Return the zones that DNS servers copy from others, as :attr:`zones` does the primary ones."""
-        return [(program, zone) for program, zone in self.fields("secondary", 2)]
-
-    @property
-    def without_localhost(self) -> set[str]:
-        """Return the DNS servers that do not answer for ``localhost`` by themselves, or may cease to."""
-        return {program for (program,) in self.fields("no_localhost", 1)}
-
-    @property
-    def publishers(self) -> dict[str, str]:
-        """Return for each broker whose log says so whether its publishers are ``accepted`` or ``blocked``."""
-        return {name: state for name, state in self.fields("publishers", 2)}  # noqa: C416  the rows are lists
 
     @cached_property
     def databases(self) -> dict[str, Answer]:
@@ -392,6 +264,10 @@ class Look:
         """Return the unit that has a name, also as an alias."""
         return self.units.get(name) or next((one for one in self.units.values() if name in one.aliases), None)
 
+    def has(self, tag: str, *fields: str) -> bool:
+        """Return whether it has a row; the lone tags ``signs`` and ``telling`` are missing in earlier releases."""
+        return list(fields) in self.fields(tag, len(fields))
+
     def fields(self, tag: str, count: int) -> list[list[str]]:
         """Return the fields of the rows that begin with a tag, and have so many after it."""
         return self._by_tag.get((tag, count), [])
@@ -406,13 +282,18 @@ class Look:
 
 
 def queries(
-    before: Look | None, *, prove: bool = False, read_only: bool = False, test_stopped: bool = False
+    before: Look | None,
+    *,
+    prove: bool = False,
+    read_only: bool = False,
+    test_stopped: bool = False,
+    states_only: bool = False,
 ) -> list[Query]:
     """Return the queries of a look; the first one lists all units, later ones those that run or ran.
 
     With ``prove`` a container is started, if the target had Docker. With ``read_only`` no configuration is tested, no
     database is asked, and none of the admin's checks runs. With ``test_stopped`` the services that ran
-    ``before`` are tested also if they run no longer.
+    ``before`` are tested also if they run no longer. ``states_only`` leaves out the next start and the log files.
     """
     names, room = [], MAX_NAMES
     jobs = before.frequent_jobs if before else []  # systemd lists an idle unit only by its name
@@ -427,12 +308,16 @@ def queries(
     since = [str(before.time), *(str(habit.checksum) for habit in before.habits)] if before and before.time else []
     has_systemd = before is not None and before.has_systemd
     query = partial(shell.query, has_systemd=has_systemd)
+    tests = ["--no-tests"] if read_only else stopped
+    of_next_start = [
+        next_start_query(*tests, has_systemd=has_systemd),
+        query("runtimes", *tests, seconds=90, max_output=14_100),
+    ]
     return [
         probe_checks.profile_query(),
         query("units", *([*names, *jobs] if before else ["--all"]), seconds=60, max_output=160_000),
-        next_start_query(*(["--no-tests"] if read_only else stopped), has_systemd=has_systemd),
-        query("runtimes", *(["--no-tests"] if read_only else stopped), seconds=90, max_output=14_100),
-        query("signs", *since, seconds=100, max_output=36_000),
+        *([] if states_only else of_next_start),
+        query("signs", *(["--no-logs"] if states_only else since), seconds=100, max_output=36_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
         shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
         query("listeners", seconds=90, max_output=14_000),
@@ -451,14 +336,15 @@ def next_start_query(*arguments: str, has_systemd: bool = False) -> Query:
     return shell.query("next_start", *arguments, seconds=90, max_output=48_000, has_systemd=has_systemd)
 
 
-def parse(answers: Sequence[QueryResult]) -> Look:
+def parse(answers: Sequence[QueryResult], *, states_only: bool = False) -> Look:
     """Return the look in the answers to :func:`queries`. Raises MachineError unless all of them are complete."""
     served, *others = answers
     taken = probe_checks.parse_profile(served)
     if taken is None:
         raise MachineError(_why_unread(_SUBJECTS[0], served))
     rows: list[str] = []
-    for subject, answer in zip(_SUBJECTS[1:], others, strict=False):
+    subjects = [subject for subject in _SUBJECTS[1:] if not (states_only and subject in _OF_NEXT_START)]
+    for subject, answer in zip(subjects, others, strict=False):
         lines = answer.output.splitlines()
         if answer.code != 0 or lines[-1:] != ["end"]:
             raise MachineError(_why_unread(subject, answer))

@@ -13,6 +13,8 @@ from nanny_ops.protocol.dependency import DATA_PORTS, MAX_CONNECTIONS, Connectio
 NESTED = re.compile(r"(docker|podman|virbr|lxcbr|lxdbr|incusbr|cni|flannel|cali|veth|hassio).*|br-[0-9a-f]{12}")
 #: In place of a port: the question to a name server.
 DNS = "dns"
+#: The kinds of the findings about a network.
+SUBJECTS = ("address", "route", "resolver")
 _ESTABLISHED = "01"
 
 

@@ -3,7 +3,7 @@
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import dns_port, look, network_reading
-from nanny_ops.machine.procedure.health.asking import differences
+from nanny_ops.machine.procedure.health.kinds import own_checks
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.logic.package_list import plain
@@ -23,7 +23,7 @@ def record(context: JobContext) -> None:
     except MachineError as error:
         context.remember(unreadable=str(error))
     else:
-        context.remember(unreadable=differences.unrunnable(seen), dns_addresses=dns_port.addresses(seen.served))
+        context.remember(unreadable=own_checks.unrunnable(seen), dns_addresses=dns_port.addresses(seen.served))
         context.remember(connections=seen.network.connections())
 
 

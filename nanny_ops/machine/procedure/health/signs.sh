@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2013
 # Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
 # and where the last errors stand in each log file that was written within a day. With the time of a patch as its
-# argument, also the telling errors since then; further arguments go to "repeats".
+# argument, also the telling errors since then; further arguments go to "repeats". With --no-logs no log is read.
 # Follows log_files.sh, telling.sh and log_lines/repeats.sh.
 export LC_ALL=C
 cd /proc || exit
@@ -19,6 +19,10 @@ for file in $(grep -s -l -E '\) T [^)]*$' [0-9]*/stat | head -n 50); do
     processes=${processes:-$(service_processes)}
     printf '%s\n' "$processes" | awk -v pid="${file%/*}" '$1 == pid { print "stopped\t" $1 "\t" $2; exit }'
 done
+if [ "${1:-}" = --no-logs ]; then
+    echo end
+    exit
+fi
 find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' -size +0 | head -n 40 |
     while read -r file; do
         size=$(stat -c %s "$file") || continue

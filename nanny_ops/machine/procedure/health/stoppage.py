@@ -19,8 +19,10 @@ from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import Finding, loss
+from nanny_ops.machine.procedure.health.kinds import jobs, next_start
+from nanny_ops.machine.procedure.health.kinds import services as services_kind
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.services import Services
+from nanny_ops.machine.procedure.health.scene import Scene
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
 from nanny_ops.protocol.patch_report import INSTALLATION, MAX_EVIDENCE, SERVICE_LIST, SavedEvidence, Suspect
@@ -98,25 +100,19 @@ def _findings(before: Look, now: Look) -> Iterator[Finding]:
     """Yield the services that are worse off, a failure before the mere fact that one is stopped."""
     course = Course(before)
     course.add(now, 0)
-    new = [item for item in now.served.items if not before.served.find(item.kind, item.name)]
-    services, stopped = Services(course, now, new), []
-    for item in before.served.items:
-        if item.kind != "service" or not item.works or item.name.startswith(CONTAINER):
-            continue
-        unit, finding = now.find(item.name), services.of(item)
-        if unit is not None and unit.is_on_its_way and unit.result != "success":
+    scene = Scene(course, now)
+    for item in before.services:
+        unit = now.find(item.name)
+        if unit and unit.is_on_its_way and unit.result != "success" and not item.name.startswith(CONTAINER):
             yield loss(item, "failed", "has failed, and waits for its restart", "firm", 0)
-        elif finding and finding.change.lost and finding.change.how == "gone":
-            stopped.append(finding)
-        elif finding and finding.change.lost:
-            yield finding
-    yield from (one for item in new if item.kind == "service" and (one := services.arrival(item)))
-    for finding in services.others():
+    down = [finding for finding in services_kind.KIND.find(scene) if finding.change.lost]
+    yield from (finding for finding in down if finding.change.how != "gone")
+    for finding in (*jobs.KIND.find(scene), *next_start.KIND.find(scene)):
         unit = now.find(finding.unit)
         # The successor of a removed unit may not be installed yet.
         if finding.change.item.kind == "service" and (unit is None or unit.load == "loaded"):
             yield finding
-    yield from stopped
+    yield from (finding for finding in down if finding.change.how == "gone")
 
 
 def _sentence(finding: Finding, said: Sequence[evidence.Said]) -> str:

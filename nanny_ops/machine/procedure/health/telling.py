@@ -3,11 +3,13 @@
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import NamedTuple
 
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
-from nanny_ops.machine.procedure.health.look import Look, TellingError
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.unit import number, seconds_of
 
 #: Seconds between two lines which show that an error is not only logged at a start.
 REPEATED = 10
@@ -26,14 +28,38 @@ _WORDS = {
 _DATABASE = re.compile(r"postgres|mariadb|mysql")
 
 
+class TellingError(NamedTuple):
+    """An error that is enough by itself, and that its log did not have earlier."""
+
+    #: The service or the log file.
+    source: str
+    kind: str
+    #: Of its first and its last line: the times in the journal, or the places in a file.
+    first: float
+    last: float
+    line: str
+
+
+def in_files(look: Look) -> list[TellingError]:
+    """Return the telling errors that stand only near the end of a log file."""
+    rows = look.fields("telling_file", 5)
+    return [TellingError(path, kind, number(first), number(last), line) for path, kind, first, last, line in rows]
+
+
+def _begins(look: Look, tag: str, source: str) -> int:
+    """Return how far back a log with a telling error reaches; 0 if that is unknown."""
+    return next((number(time) for name, time in look.fields(tag, 2) if name == source), 0)
+
+
 def find(course: Course, now: Look) -> Iterator[Finding]:
     """Yield a finding for each telling error that a service has logged since the patch, and never before."""
     before = course.before
-    for error in now.telling_in_journal:
+    for name, kind, first, last, line in now.fields("telling_journal", 5):
+        error = TellingError(name, kind, seconds_of(first), seconds_of(last), line)
         if _is_new_in_journal(course, now, error) and _counts(before, error.source, error):
             yield _finding(error.source, error)
-    services = [item.name for item in before.served.items if item.kind == "service" and item.works]
-    for error in now.telling_in_files:
+    services = [item.name for item in before.services]
+    for error in in_files(now):
         name = next((name for name in services if now.is_log_of(name, error.source)), "")
         if name and _is_new_in_file(course, now, name, error) and _counts(before, name, error):
             yield _finding(name, error)
@@ -49,7 +75,7 @@ def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
     watched_since = course.first.time if course.first else now.time
     if error.last < min(unit.started, watched_since):
         return False
-    begins = now.journal_begins.get(error.source, 0)
+    begins = _begins(now, "journal_begins", error.source)
     if begins and begins <= (old.started or before.time) + 1:
         return True
     # The journal has lost the previous start, and the service may log this line at each start.
@@ -60,7 +86,7 @@ def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
 def _is_new_in_file(course: Course, now: Look, name: str, error: TellingError) -> bool:
     before = course.before
     path = error.source
-    if path not in before.logs and not before.has_telling:  # an earlier release has listed fewer files
+    if path not in before.logs and not before.has("telling"):  # an earlier release has listed fewer files
         return False
     size_before = before.logs.get(path, 0)
     was_rotated = now.logs.get(path, 0) < size_before
@@ -81,7 +107,7 @@ def _has_lost_previous_start(course: Course, now: Look, name: str, path: str) ->
     if old is None or unit is None or not course.is_new(unit, now):
         return False
     was_emptied = now.logs.get(path, 0) < course.before.logs.get(path, 0)
-    return was_emptied or now.file_begins.get(path, 0) > old.started + OPENING
+    return was_emptied or _begins(now, "file_begins", path) > old.started + OPENING
 
 
 def _keeps_coming(course: Course, error: TellingError) -> bool:

@@ -88,6 +88,16 @@ class Unit:
         return self.active in ("activating", "deactivating") or (self.queued and not self.is_up)
 
     @property
+    def is_alive(self) -> bool:
+        """Return whether it runs or is on its way."""
+        return self.is_up or self.is_on_its_way
+
+    @property
+    def kind(self) -> str:
+        """Return its kind as the subject of a finding."""
+        return "timer" if self.name.endswith(".timer") else "service"
+
+    @property
     def is_enabled(self) -> bool:
         """Return whether its unit file is enabled."""
         return self.file_state == "enabled"

@@ -13,12 +13,13 @@ from nanny_ops.machine.procedure import probe_checks, target_query
 from nanny_ops.machine.procedure.health import abilities, carrying, dns_port, evidence, fetching, look, result, shell
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health.activity import intake
-from nanny_ops.machine.procedure.health.asking import caller, coverage, differences
+from nanny_ops.machine.procedure.health.asking import caller, coverage
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
+from nanny_ops.machine.procedure.health.kinds import own_checks
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network import outage, port_owners
 from nanny_ops.machine.procedure.health.recording import Recorder, Turn
@@ -186,7 +187,7 @@ class Watcher:
         baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until, spared=spared)
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
-        context.remember(unreadable=differences.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
+        context.remember(unreadable=own_checks.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
 
     def _may_start(self, seen: Look) -> bool:
         """Return whether this watch may start services that are down.

@@ -13,7 +13,7 @@ IDLE, HARD = 0.05, 0.5
 def is_at_work(before: Look, earlier: Look, now: Look, seconds: float) -> bool:
     """Return whether a database has worked through the ``seconds`` between two looks, unlike before the patch."""
     # A statement that waits for the disk uses hardly any CPU.
-    if (earlier.statements & now.statements) - before.statements:
+    if any(earlier.has("statement", pid) and not before.has("statement", pid) for (pid,) in now.fields("statement", 1)):
         return True
     for name, unit in now.units.items():
         last = earlier.units.get(name)

@@ -21,7 +21,7 @@ def of(look: Look) -> list[Intake]:
     """Return the intake that the connections and logs of one look show."""
     used = {peer.port for peer in look.network.inbound}
     found = [Intake(kind=kind, name=f"tcp/{port}") for kind, ports in _PORTS.items() for port in ports if port in used]
-    for source, kind in look.logged_intake:
+    for source, kind in look.fields("intake", 2):
         if kind in ("mail", "web"):
             found.append(Intake(kind=kind, name=plain(source)[:255]))
     return found

@@ -59,15 +59,15 @@ class Question:
 
     def _dns_steps(self, before: Look) -> list[Step]:
         program = self.unit if self.port.program == "systemd" else self.port.program
-        zones = zone_steps(self._own(before.zones))
+        zones = zone_steps(self._own(before.fields("zone", 2)))
         # A secondary zone may be away for the sake of its primary, so its step is no firm evidence.
-        zones = zones or zone_steps(self._own(before.secondary_zones), "has a copy of")
+        zones = zones or zone_steps(self._own(before.fields("secondary", 2)), "has a copy of")
         if not zones:
-            return resolver_steps(program, has_localhost=program not in before.without_localhost)
+            return resolver_steps(program, has_localhost=not before.has("no_localhost", program))
         # A server for its own zones may refuse any other name, which its guard counts.
         return [zones[0]._replace(name="answers", good=r"\Ano"), *zones]
 
-    def _own(self, zones: list[tuple[str, str]]) -> list[str]:
+    def _own(self, zones: list[list[str]]) -> list[str]:
         names = [zone for program, zone in zones if self.port.program.startswith(program)]
         return [zone for zone in names if _ZONE.fullmatch(zone)][:MAX_ZONES]
 
@@ -148,5 +148,5 @@ def _is_harmless(question: Question, look: Look) -> bool:
         return is_loopback
     is_guarded = any(item.kind == "service" and _GUARDS.fullmatch(item.name) for item in look.served.items)
     if question.protocol.counted_by == "guard" and is_guarded:
-        return is_loopback and look.trusts_itself
+        return is_loopback and not look.fields("guard", 1)  # such a row says that fail2ban would ban the target itself
     return True

@@ -12,8 +12,7 @@ from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.finding import Finding, starting
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.network import losses
-from nanny_ops.machine.procedure.health.network_reading import DNS, Network, Peer
+from nanny_ops.machine.procedure.health.network_reading import DNS, SUBJECTS, Network, Peer
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.dependency import is_service_port
 from nanny_ops.protocol.patch_report import LATENT
@@ -44,7 +43,7 @@ def with_tries(target: Target, before: Look, seen: Look, findings: Sequence[Find
 def excuse(findings: list[Finding], before: Network, now: Network) -> list[Finding]:
     """Replace the losses that a server's outage explains by the wait for that server, which never rolls back."""
     down = [peer for peer in _servers(before) if now.reached.get((peer.address, str(peer.port))) is False]
-    if not down or any(one.change.lost and one.change.item.kind in losses.KINDS for one in findings):
+    if not down or any(one.change.lost and one.change.item.kind in SUBJECTS for one in findings):
         return findings
     owners = {peer.owner for peer in down if peer.owner}
     lost = [one for one in findings if one.change.lost and one.change.how not in LATENT]

@@ -23,7 +23,7 @@ _BACKEND = re.compile(r"php[\d.]*-fpm|uwsgi|gunicorn|fcgiwrap")
 def services_for(finding: Finding, findings: Sequence[Finding], now: Look) -> list[str]:
     """Return the services to restart for one of a look's findings; none if that is useless or may do harm."""
     change = finding.change
-    if finding.may_be_drawn or change.how in (*LATENT, "crashing"):
+    if finding.may_be_drawn or change.how in (*LATENT, "crashing", "unsteady"):
         return []
     if finding.unit.startswith(CONTAINER):
         if finding.weight != "lost":  # a firm loss is that of a container that has only just started

@@ -1,1 +1,1 @@
-"""The pages of a target: ``web_ports`` allows ports, and ``pages`` chooses and compares pages."""
+"""The pages of a target: ``web_ports`` allows ports, and ``pages`` chooses pages."""

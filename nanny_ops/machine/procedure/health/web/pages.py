@@ -1,11 +1,10 @@
-"""Which pages of a target are fetched without any configuration, and whether an answer is worse than before.
+"""Which pages of a target are fetched without any configuration, and the words for their states.
 
 Nothing but a plain ``GET`` is sent, and only to the ports that ``web_ports.py`` allows. ``../fetching.py`` sends it.
 """
 
 import re
 from dataclasses import dataclass
-from typing import Literal
 
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
 from nanny_ops.machine.procedure.health.listeners import Site
@@ -19,7 +18,7 @@ TLS_PORTS = (443, 8443)
 #: Programs whose answers mostly come from other machines.
 PROXIES = frozenset({"haproxy", "traefik", "varnishd", "squid", "envoy", "docker-proxy"})
 _SITE = re.compile(r"(?=.*[a-z])[a-z0-9]([a-z0-9._-]{0,200})", re.IGNORECASE)
-_FLAWS = {
+FLAWS = {
     "empty": "an empty page",
     "error": "a page with a program's error",
     "source": "the source of a PHP program",
@@ -85,40 +84,18 @@ def serves(state: str | None) -> bool:
     return state is not None and state != NO_ANSWER and not state.startswith("5")
 
 
-def worsening(before: str, now: str) -> Literal["", "down", "unavailable", "doubtful"]:
-    """Return how the state of a page has worsened; good updates change pages, redirect, and ask for a login."""
-    (was, old_type, old_flaw), (status, kind, flaw) = _parts(before), _parts(now)
-    if not serves(before):
-        return ""
-    if status == "503":
-        return "unavailable"
-    if status == NO_ANSWER or status.startswith("5"):
-        return "down"
-    if status.startswith("4") and status not in ("401", "429") and not was.startswith("4"):
-        return "doubtful"
-    is_download = kind != old_type and kind.endswith(("octet-stream", "php"))
-    return "doubtful" if status == was == "200" and (is_download or flaw not in ("", old_flaw)) else ""
-
-
-def has_lost_its_setup(url: str, before: Look, now: Look) -> bool:
-    """Return whether an application asks to be set up where it had a login or a real page before."""
-    if before.setup_pages is None or url in before.setup_pages or url not in (now.setup_pages or ()):
-        return False
-    status, _kind, flaw = _parts(before.pages.get(url, NO_ANSWER))
-    return status.startswith(("2", "3", "401")) and not flaw
-
-
 def describe(state: str) -> str:
     """Return the state of a page for a sentence."""
-    status, kind, flaw = _parts(state)
+    status, kind, flaw = parts(state)
     if status == NO_ANSWER:
         return "no answer"
-    if flaw in _FLAWS and status == "200":
-        return f"status 200 with {_FLAWS[flaw]}"
+    if flaw in FLAWS and status == "200":
+        return f"status 200 with {FLAWS[flaw]}"
     return f"status {status} with the type {kind}" if kind and kind != "text/html" else f"status {status}"
 
 
-def _parts(state: str) -> list[str]:
+def parts(state: str) -> list[str]:
+    """Return the status, the media type and the flaw in the state of a page."""
     return [*state.split(","), "", ""][:3]
 
 

@@ -130,4 +130,4 @@ def _is_private(listener: Listener) -> bool:
 def _may_carry_another_protocol(program: str, number: int, look: Look) -> bool:
     if program == "caddy" and number == _CADDY_ADMIN:
         return True
-    return program in ("nginx", "caddy", "traefik") and "streams" in look.web
+    return program in ("nginx", "caddy", "traefik") and look.has("web", "streams")

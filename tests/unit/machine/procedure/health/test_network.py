@@ -9,10 +9,11 @@ import pytest
 
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import client_check
-from nanny_ops.machine.procedure.health import network_reading
+from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.kinds import addresses
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.network import losses, port_owners
+from nanny_ops.machine.procedure.health.network import port_owners
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import client_check as client_trust
 from nanny_ops.machine.trust.policy import Policy
@@ -99,15 +100,21 @@ def test_a_lost_network_rolls_back_and_a_slow_lease_does_not(
     assert bool(guest.patch().rolled_back) is is_rolled_back
 
 
+def lost_since_up(now: str) -> list:
+    return difference.lost_states(Look(profile_rows=[], rows=rows(UP)), Look(profile_rows=[], rows=rows(now)), ())
+
+
 def test_the_suspect_of_a_lost_network_is_its_manager() -> None:
-    findings = losses.find(network_reading.parse(rows(UP)), network_reading.parse(rows("read")))
-    assert [one.name for one in losses.suspects(findings, {"udev": "2", "ifupdown2": "3", "vim": "9"})] == ["ifupdown2"]
+    findings = lost_since_up("read")
+    assert [one.name for one in addresses.suspects(findings, {"udev": "2", "ifupdown2": "3", "vim": "9"})] == [
+        "ifupdown2"
+    ]
 
 
 @pytest.mark.parametrize(("old", "new", "is_lost"), [("yes", "no", True), ("no", "no", False), ("yes", "yes", False)])
 def test_another_name_server_is_a_loss_only_if_the_old_one_alone_answers(old: str, new: str, is_lost: bool) -> None:
     now = f"{UP.replace('192.0.2.1', '192.0.2.2')},reach 192.0.2.1 dns {old},reach 192.0.2.2 dns {new}"
-    assert bool(losses.find(network_reading.parse(rows(UP)), network_reading.parse(rows(now)))) is is_lost
+    assert bool(lost_since_up(now)) is is_lost
 
 
 @pytest.mark.safeguard

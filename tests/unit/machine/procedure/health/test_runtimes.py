@@ -7,8 +7,9 @@ import pytest
 
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.kinds import next_start
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.services import Services
+from nanny_ops.machine.procedure.health.scene import Scene
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
@@ -42,7 +43,7 @@ def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "li
 
 
 def problems(before: Look, now: Look) -> list[str]:
-    return [finding.line for finding in Services(Course(before), now, []).others()]
+    return [finding.line for finding in next_start.KIND.find(Scene(Course(before), now))]
 
 
 def environment(folder: Path) -> Path:

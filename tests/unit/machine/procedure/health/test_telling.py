@@ -11,6 +11,7 @@ import pytest
 
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.telling import in_files
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
@@ -69,8 +70,8 @@ def test_error_in_a_file_is_left_out_if_a_rotated_copy_has_it(tmp_path: Path, it
     (tmp_path / "app.log").write_text("up\nNo module named 'new'\n[pid 8] No module named 'old' in request ab\n")
     command = 'folder=$1; log_files() { echo "$folder/app.log"; }; telling_in_files "$2"'
     seen = Look(profile_rows=[], rows=run(its_shell, command, tmp_path, int(time.time())))
-    assert seen.file_begins == {f"{tmp_path}/app.log": 1}
-    (error,) = seen.telling_in_files
+    assert seen.fields("file_begins", 2) == [[f"{tmp_path}/app.log", "1"]]
+    (error,) = in_files(seen)
     assert error.line == "No module named 'new'"
     assert error.first == len("up\n")
 

@@ -1,0 +1,68 @@
+"""A good answer does not erase a bad one, unless a start or another machine explains that."""
+
+from collections.abc import Callable, Iterable
+from itertools import cycle
+
+import pytest
+
+from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.judgement import Judgement
+from nanny_ops.machine.procedure.health.look import Look
+from tests.unit.machine.procedure.health.test_judgement import look
+
+pytestmark = pytest.mark.safeguard
+
+
+def page(at: float, status: int) -> Look:
+    return look(at, page=f"{status},text/html")
+
+
+def watch(results: Iterable[int], guest: Callable[[float, int], Look] = page, rows: Iterable[str] = ()) -> Judgement:
+    """Watch a guest that gives these results, and then stays at the last one."""
+    judgement = Judgement(Course(look(pid=1, since=-86_400, rows=rows)), 0, undoes_losses=True)
+    at, result, coming = 0.0, 0, iter(results)
+    while not judgement.result:
+        result = next(coming, result)
+        judgement.see(guest(at, result), at)
+        at += judgement.pause
+    return judgement
+
+
+def test_one_bad_answer_between_good_ones_is_reported_and_rolls_nothing_back() -> None:
+    judgement = watch([200, 502, 200])
+    assert judgement.result == "degraded"
+    assert "fails now and then: it gave status 502 at 1 of " in judgement.reason
+
+
+@pytest.mark.parametrize("statuses", [(200, 502), (502, 200), (200, 200, 500)])
+def test_a_page_that_keeps_relapsing_is_a_lost_function(statuses: tuple[int, ...]) -> None:
+    assert watch(cycle(statuses)).result == "broken"
+
+
+@pytest.mark.parametrize("statuses", [(502, 502, 200), (200, 503, 200), (200, 429, 200)])
+def test_a_start_and_a_maintenance_page_are_no_relapse(statuses: tuple[int, ...]) -> None:
+    assert watch(statuses).result == "healthy"
+
+
+def test_a_failure_behind_a_proxy_for_other_machines_is_no_relapse() -> None:
+    assert watch([200, 502, 200], rows=["web\tremote"]).result == "healthy"
+
+
+def test_a_failure_while_the_restarted_server_loads_is_no_relapse() -> None:
+    assert watch([200, 502, 200], lambda at, status: look(at, cpu=at, page=f"{status},")).result == "healthy"
+
+
+@pytest.mark.parametrize(("crashes", "result"), [(0, "healthy"), (1, "degraded")])
+def test_an_orderly_restart_excuses_a_failure_and_a_crash_does_not(crashes: int, result: str) -> None:
+    def guest(at: float, status: int) -> Look:
+        return look(at, pid=3, since=26, restarts=crashes) if at > 26 else page(at, status)
+
+    assert watch([200, 502], guest).result == result
+
+
+@pytest.mark.parametrize(("code", "result"), [(1, "healthy"), (2, "degraded")])
+def test_a_check_that_is_critical_now_and_then_only_needs_attention(code: int, result: str) -> None:
+    def guest(at: float, code: int) -> Look:
+        return look(at, rows=[f"plugin\tload\t{code}\t"])
+
+    assert watch([0, code] * 4 + [0], guest, ["plugin\tload\t0\t"]).result == result
