@@ -16,6 +16,10 @@ from dataclasses import dataclass
 
 #: The kind and the name of a subject, and one of its abilities.
 Key = tuple[str, str, str]
+#: Failures in a row are no loss if the earlier share of failures makes them likelier than this.
+CHANCE = 0.001
+#: How many times as frequent as before failures between successes must be.
+SURGE = 10
 
 
 @dataclass(frozen=True)
@@ -58,6 +62,8 @@ class Rule:
     #: Recent failures that make a loss, and their least share of the recent observations.
     min_failures: int = 1
     min_share: float = 0
+    #: Failures of events that make a loss if the recent ones also have successes.
+    late_failures: int = 1
     #: Successes after the last failure with which a loss has ended.
     recovery: int = 1
     #: Whether a patch reports it, so that any later look can prove a repair.
@@ -75,8 +81,10 @@ _SIGN = Rule(is_state=False, proves_repair=False)
 #: The abilities that are no plain :data:`STATE`. Their words are stored, and read by later releases: never change one.
 ABILITIES: dict[str, Rule] = {
     # Events that are counted in logs.
-    "succeeds": Rule(is_state=False, forgiven_failures=0, unsteady_share=0.05),
-    "serves": Rule(is_state=False, min_successes=3, unsteady_share=0.05, min_failures=3, min_share=0.2, recovery=3),
+    "succeeds": Rule(is_state=False, forgiven_failures=0, unsteady_share=0.4, late_failures=3, min_share=1),
+    "serves": Rule(
+        is_state=False, min_successes=3, unsteady_share=0.3, min_failures=3, late_failures=5, min_share=0.2, recovery=3
+    ),
     "does not crash": Rule(is_state=False, min_successes=0, forgiven_failures=0),
     "is not logged": Rule(is_state=False, min_successes=0, forgiven_failures=0, min_failures=3),
     # What only a comparison with the look before the patch can use.
@@ -180,7 +188,7 @@ def compare(habits: Mapping[Key, Tally], recent: Iterable[Observation]) -> list[
         rule = rule_of(key[2])
         before, now = habits.get(key, Tally()), tallies.get(key, Tally())
         seen = now.last_failure or before.last_success
-        if seen is not None and _was_usual(rule, before) and _has_failed(rule, now):
+        if seen is not None and _was_usual(rule, before) and _has_failed(rule, before, now):
             losses.append(Loss(seen, before, now))
     return losses
 
@@ -191,10 +199,24 @@ def _was_usual(rule: Rule, before: Tally) -> bool:
     return rule.is_steady(before.successes, before.failures)
 
 
-def _has_failed(rule: Rule, now: Tally) -> bool:
+def _has_failed(rule: Rule, before: Tally, now: Tally) -> bool:
     total = now.successes + now.failures
     if not total:
         return rule.is_state
+    if not rule.is_state and before.successes:
+        return _is_beyond_chance(rule, before, now)
     if now.failures_in_a_row >= rule.min_failures:  # days of successes must not hide a fault that began late
         return True
     return now.failures >= rule.min_failures and now.failures / total >= rule.min_share
+
+
+def _is_beyond_chance(rule: Rule, before: Tally, now: Tally) -> bool:
+    """Return whether events fail more than those that fail now and then, either in a row or between successes."""
+    least = max(rule.late_failures, rule.min_failures) if now.successes else rule.min_failures
+    earlier = before.failures + now.failures - now.failures_in_a_row
+    earlier_share = earlier / (earlier + before.successes + now.successes)
+    if now.failures_in_a_row >= least and earlier_share**now.failures_in_a_row <= CHANCE:
+        return True
+    usual_share = before.failures / (before.failures + before.successes)
+    share = now.failures / (now.failures + now.successes)
+    return now.successes > 0 and now.failures >= least and share >= max(rule.min_share, SURGE * usual_share)
