@@ -164,6 +164,11 @@ class Look:
         """Return the names in the configuration of the web servers."""
         return listeners.parse_sites(self.rows)
 
+    @property
+    def proxied_ports(self) -> set[str]:
+        """Return the local ports to which the configuration of a running proxy passes, such as ``tcp/3000``."""
+        return {f"tcp/{port}" for tag in ("upstream", "backend") for (port,) in self.fields(tag, 1)}
+
     @cached_property
     def next_runs(self) -> dict[str, float]:
         """Return when a timer next starts each job."""

@@ -160,7 +160,7 @@ def _was_restarted(scene: Scene, name: str) -> bool:
 
 def _is_proxied(scene: Scene, port: Item) -> bool:
     """Return whether a proxy still passes to a closed port, and to none that its owner has opened instead."""
-    proxied = {f"tcp/{row[0]}" for tag in ("upstream", "backend") for row in scene.now.fields(tag, 1)}
+    proxied = scene.now.proxied_ports
     opened = {other.name for other in scene.new if profile.same_owner(port, other)}
     return port.name in proxied and proxied.isdisjoint(opened)
 
