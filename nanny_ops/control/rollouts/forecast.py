@@ -109,6 +109,7 @@ class Planner:
             held_back=held,
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             needs_repair=condition.of(self._suspects.of(place)).may_be_broken,
+            has_regression=self._suspects.of(place).regression is not None,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
             cautions=[*self._return(machine), *_cautions(known, packages or [], policy)]
             if policy.mode == "apply"
