@@ -23,6 +23,8 @@ Name = Annotated[str, MaxLen(255)]
 SAVED_FOR = timedelta(days=14)
 #: Maximum number of updates of a target, and of packages in an update or an order.
 MAX_UPDATES, MAX_PACKAGES = 1000, 1000
+#: Sources that are tried without an admin; each costs two restarts and a health check.
+MAX_UNATTENDED = 3
 #: The ``action`` of a package that has gone back; its ``version`` is the older one.
 ACTION = "downgrade"
 #: The ``why`` of a left package and of a suspect, after a patch that has downgraded it by itself.
@@ -161,6 +163,24 @@ def refusal(
         reason = f"No careful patch of the last {SAVED_FOR.days} days has installed the present version of {name}."
         return Refusal("unknown", reason, _by_hand(name))
     return next(filter(None, (_of_update(update, now, allow_vendor=allow_vendor) for update in found)), None)
+
+
+def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: datetime) -> tuple[list[str], str]:
+    """Return the sources of a harmful patch to try without an admin, and a sentence on why there are no more.
+
+    ``suspects`` are packages, the likeliest first. Behind one that is refused, no less likely one is tried.
+    """
+    if not suspects and len(updates) == 1:
+        suspects = [updates[0].source]
+    sources: list[str] = []
+    for name in suspects:
+        if found := refusal(name, updates, now):
+            why = "It is not saved." if found.code == "unknown" else found.reason
+            return sources, f"{name} was not downgraded. {why}"
+        sources += [update.source for update in named(updates, [name]) if update.source not in sources]
+        if len(sources) >= MAX_UNATTENDED:
+            break
+    return sources, "" if sources else "Nothing was downgraded, since no update is a likely cause."
 
 
 def refusal_by_name(name: str) -> Refusal | None:

@@ -8,7 +8,7 @@ from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.application import MAX_SERVICES, Applications, ImageUpdate, OutsideData, Project, Service
 from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientResult, Connection
-from nanny_ops.protocol.downgrade import MAX_UPDATES, RecentUpdate, ReplacedPackage
+from nanny_ops.protocol.downgrade import LEFT, MAX_UPDATES, RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
@@ -58,7 +58,7 @@ class RemainingPackage:
     old_version: Name = ""
     version: Name = ""
     #: held, pinned, kept_back, phased, excluded, exception, conffile, not_selected, not_security, security_unknown,
-    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested, too_new or node.
+    #: not_fetched, failed, not_upgradable, untested, tested_gone, newer_than_tested, too_new, node or downgraded.
     why: Word = ""
     #: The reason of an exception, or what keeps it back; added by the control plane.
     reason: Sentence = ""
@@ -198,7 +198,7 @@ class Watch:
     result: Word = "unknown"
     reason: Sentence = ""
     seconds: Annotated[int, Ge(0), Le(2**31 - 1)] = 0
-    #: After a rollback: what was lost before that; ``service_changes`` then compares the restored target.
+    #: What was lost before a rollback or a downgrade; ``service_changes`` then compares the restored target.
     lost: Annotated[list[ServiceChange], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: Jobs that were still in progress at its end, and that the reboot after the patch would cut off.
     jobs: Annotated[list[Name], MaxLen(MAX_STEPS)] = field(default_factory=list)
@@ -259,6 +259,7 @@ class Suspect:
     #: network (it sets up the network, which is lost), port (it serves a port that clients use),
     #: neighbour (it belongs to another service of the target), installation (dpkg could not install it), and for an
     #: application updater (its updater has changed it) or updater_ran (that has ended with the same version).
+    #: After a downgrade that has ended the failure, it is downgraded.
     why: Word = ""
 
 
@@ -441,6 +442,10 @@ class PatchReport:
     def failed_packages(self) -> list[Suspect]:
         """Return the suspects that dpkg could not install."""
         return [suspect for suspect in self.suspects if suspect.why == INSTALLATION]
+
+    def mended_by(self) -> list[Suspect]:
+        """Return the suspects that the job has downgraded by itself, which has ended the failure."""
+        return [suspect for suspect in self.suspects if suspect.why == LEFT]
 
     @property
     def suspected_changes(self) -> list[str]:

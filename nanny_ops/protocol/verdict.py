@@ -260,6 +260,11 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "It was healthy after its patch, but could not be checked again before the report.",
         "Check that it runs and serves.",
     ),
+    "downgraded": Code(
+        "warning",
+        "with a downgraded update",
+        "Its patch broke it, and it could not be rolled back. A downgrade has repaired it, and has kept its data.",
+    ),
     "rolled_back_first": Code("warning", "rolled back first", "Its first patch of this run was rolled back."),
     "clone_broke_first": Code("warning", "first stopped by a rehearsal", "Its first patch of this run broke a clone."),
     "repaired_first": Code("warning", "with a refused package", "Its first patch of this run stopped at a package."),
@@ -320,6 +325,7 @@ _SMALL_WORDS = frozenset({"the", "page", "socket", "it", "its"})
 #: How sure it is that a package has broken a target, by the reason for the suspicion.
 CERTAINTY = {
     "installation": "certain: its installation failed",
+    "downgraded": "certain: its downgrade has ended the failure",
     "named": "very likely: the error names a part of it",
     "updater": "likely: its updater has changed it",
     "unit": "likely: it owns the failing service",

@@ -18,6 +18,7 @@ from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -66,6 +67,8 @@ class Guest:
     restarts: list[list[str]] = field(default_factory=list)
     #: Without snapshots it gets a backup, and stays broken.
     has_snapshots: bool = True
+    #: Whether its job can then downgrade the bad version, if the order allows that.
+    has_saved_packages: bool = False
     is_healthy: bool = True
     #: What a bad version costs it, and whether its node still has the state from before that patch.
     loses: ServiceChange = FAILED
@@ -223,6 +226,7 @@ class PackagedFleet(ScheduledFleet):
             outcome, changes = "quarantined", [] if spec.mode == "apply" else changes
         elif spec.mode == "apply" and new:
             outcome, found = self._install(job, guest, new, outcome, found)
+            changes = [one for one in changes if not any(update.has(one.name) for update in found.downgraded)]
         found = _with_abilities(guest, spec, found)
         if stops:
             outcome, found = "script_failed", _stopped(guest, *stops[0], found)
@@ -272,9 +276,25 @@ class PackagedFleet(ScheduledFleet):
             watch = Watch(result="broken", reason=f"{SERVICE} has failed.", lost=found.losses())
             found = replace(found, watch=watch, service_changes=[])  # these compare the restored guest
             return "rolled_back", replace(found, rolled_back=True, discarded_seconds=guest.discards)
+        if bad and guest.has_saved_packages and job.order.request_as(PatchSpec).auto_downgrade:
+            guest.has |= {name: version for name, version in new.items() if name != bad[0][0]}
+            return outcome, _downgraded(found, self._update(guest, bad[0][0]))
         guest.has |= new
         guest.is_healthy &= not bad
         return "unhealthy" if bad else outcome, found
+
+
+def _downgraded(broken: PatchReport, update: dict[str, Any]) -> PatchReport:
+    return replace(
+        broken,
+        end=StepEnd.DOWNGRADED,
+        watch=Watch(result="healthy", lost=broken.losses()),
+        probes=[ProbeResult(name="services", healthy=True)],
+        service_changes=[],
+        suspects=[Suspect(name=update["name"], version=update["version"], why="downgraded")],
+        left=[*broken.left, RemainingPackage(**update, why="downgraded")],
+        downgraded=[RecentUpdate(source=update["name"], packages=[ReplacedPackage(**update)])],
+    )
 
 
 def _with_abilities(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:

@@ -45,6 +45,7 @@ SENTENCES = {
     # These, with old_kernels, are the codes of the script's cautions.
     "major_version": "New major version: {names}.",
     "overwritten": "Local changes were overwritten: {names}.",
+    "not_saved": "Not saved for a downgrade: {names}.",
     "node_mismatch": "Perhaps too new for the node: {names}.",
     "driver_update": "New driver, which containers that use the GPU must match after the node's next boot: {names}.",
     "old_kernels": (

@@ -11,6 +11,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import (
     backup_check,
+    late_downgrade,
     lock,
     next_order,
     retry,
@@ -247,6 +248,8 @@ def _roll_back(run: Run, target: Target, order: StoredOrder, ended: Ending) -> N
         transition.go_to(run, target, found_broken, "probe", ended.reason)
     else:
         _fail(run, target, order, ended)
+        if target.step == "probe":  # a guest that has not come back from its reboot cannot install anything
+            late_downgrade.place(run, target, order)
 
 
 def _fail(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:

@@ -16,6 +16,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import (
     idle_canary,
+    late_downgrade,
     lock,
     next_order,
     recheck,
@@ -103,16 +104,13 @@ def _advance_ring(run: Run) -> datetime | None:
     """Work on the current ring; return the current time if there is more to do at once."""
     if run.ring.recheck is not None:
         return _recheck(run)
-    if run.ring.skipped:
-        _withdraw(run)
-    rollout_target.end_due_tries(run)
-    if run.ring.skipped:
-        rollout_target.give_up_broken(run, "Its ring was skipped.")
-        rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
+    _end_due_targets(run)
     fleet = _fleet(run)
     if idle_canary.replace_appliances(run, fleet):
         return run.now
     ready = _ready(run, fleet)
+    if late_downgrade.is_running(run):
+        return run.now + AGAIN
     if _halt_if_failed(run):
         return None
     counts = run.ring_counts()
@@ -127,6 +125,16 @@ def _advance_ring(run: Run) -> datetime | None:
     if len(ready) < counts["pending"]:  # the others wait for an inventory or for their next attempt
         return min(next_at, run.now + AGAIN)
     return next_at
+
+
+def _end_due_targets(run: Run) -> None:
+    """End the targets that get no further try, and all those of a ring that is skipped."""
+    if run.ring.skipped:
+        _withdraw(run)
+    rollout_target.end_due_tries(run)
+    if run.ring.skipped:
+        rollout_target.give_up_broken(run, "Its ring was skipped.")
+        rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
 
 
 def _ready(run: Run, fleet: Availability) -> list[Target]:

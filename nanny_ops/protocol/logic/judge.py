@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any, Literal, Protocol, Self
 
 from nanny_ops.protocol.application import WHY_LEFT
+from nanny_ops.protocol.downgrade import old_versions
 from nanny_ops.protocol.logic import health, order_end, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
@@ -33,7 +34,7 @@ from nanny_ops.protocol.verdict import CODES, DOWN, LEVELS, Breakage, TargetVerd
 MAX_DETAIL, MAX_NAMES = 1000, 50
 #: Reasons for which a package is left as somebody has asked, or only for a while.
 _LEFT_AS_ASKED = frozenset(
-    {"held", "pinned", "excluded", "exception", "phased", "too_new", "not_selected", "not_security"}
+    {"held", "pinned", "excluded", "exception", "phased", "too_new", "not_selected", "not_security", "downgraded"}
 )
 #: Reasons for which the image of a service is left that need somebody to act.
 _IMAGE_TROUBLE = frozenset(
@@ -225,6 +226,8 @@ def _without_patch(facts: Facts) -> VerdictReason:
 def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     if patch.outcome not in GOOD:
         yield _of_outcome(patch)
+    if patch.report.mended_by():
+        yield _of_downgrade(patch.report)
     if patch.outcome != Outcome.UNHEALTHY:
         yield from _of_unproven(facts, patch)
         yield from _of_health(facts, patch)
@@ -238,6 +241,15 @@ def _of_patch(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
         yield from _of_cautions(patch.report)
     if patch.outcome in _INSTALLED and patch.applies:
         yield from _of_rest(facts, patch)
+
+
+def _of_downgrade(report: PatchReport) -> VerdictReason:
+    guilty, lost = report.mended_by()[0], report.watch.lost if report.watch else []
+    failed_check = next((step.reason for step in report.steps if step.name == "probe"), "")
+    lines = [f"It has {old_versions(report.downgraded)} again, and {guilty.version} is held back."]
+    lines.append(f"With that version: {_sentence(lost)}" if lost else failed_check)
+    lines += [f'{item.subject} said: "{item.line}"' for item in report.evidence if item.line][:1]
+    return _reason("downgraded", " ".join(lines))
 
 
 def _of_outcome(order: OrderFacts) -> VerdictReason:
@@ -483,7 +495,7 @@ def _breakage(facts: Facts, patch: OrderFacts) -> Breakage | None:
     if changes := patch.report.suspected_changes:
         return replace(found, changes=changes)
     untested = [Suspect(name=name, why="untested") for name in patch.report.untested]
-    suspects = next((report.suspects for report in reports if report.suspects), untested)
+    suspects = next((report.suspects for report in reports if report.suspects and not report.mended_by()), untested)
     if not suspects:
         return found
     first, *others = suspects

@@ -8,7 +8,8 @@ from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.agents.feature import IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS
 from nanny_ops.protocol.application import WHY_LEFT
-from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.logic import careful, way_back
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.patch_order import ANY_COUNT
 from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.text import duration
@@ -293,10 +294,7 @@ def _steps(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[st
         yield f"Services that still use replaced files are restarted where that is safe{excepted}{but}."
     is_checked = policy.probes or policy.update_images or policy.run_updaters
     if is_checked or any(hook.stage == "post" for hook in policy.hooks):
-        only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
-        failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
-        undone = snapshots and policy.rollback == "auto"
-        yield f"If {failure} afterwards, {'a guest with a snapshot is rolled back' if undone else 'the patch fails'}."
+        yield from _ways_back(terms, targets, has_snapshots=snapshots)
         yield from _watch(terms, targets)
     else:
         yield "No probe checks the health after the patch, so nothing is rolled back."
@@ -319,6 +317,18 @@ def _snapshot_lifetime(terms: RolloutTerms) -> Iterator[str]:
         if policy.snapshot_keep and policy.snapshot_keep < ANY_COUNT:
             time += f", or until the guest has {counted(policy.snapshot_keep, 'newer one')}"
         yield f"The snapshot of a successful patch stays for {time}."
+
+
+def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_snapshots: bool) -> Iterator[str]:
+    policy = terms.policy
+    only_services = not policy.hooks and all(probe.kind == "services" for probe in policy.probes)
+    failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
+    ways = way_back.of(policy, has_snapshot=has_snapshots)
+    result = "a guest with a snapshot is rolled back" if Way.ROLLBACK in ways else "the patch fails"
+    yield f"If {failure} afterwards, {result}."
+    lacking = [one for one in targets if one.protection != "snapshot" and not one.target.startswith("host")]
+    if Way.DOWNGRADE in ways and policy.saves_packages and lacking:
+        yield "In a guest without a snapshot, the downgrade of its likely suspect is tried first, if that was saved."
 
 
 def _watch(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterator[str]:

@@ -322,7 +322,7 @@ def record(
     old = (stored.before or FailureHistory()) if stored.order_id == patch.id else replace(stored, before=None)
     old = replace(old, undone=stored.undone, undone_at=stored.undone_at, undone_here_only=stored.undone_here_only)
     old = replace(old, downgraded=stored.downgraded).observing(FailureHistory())
-    if verdict.level in PASSED and not old.is_open:
+    if verdict.level in PASSED and not old.is_open and not verdict.reason("downgraded"):
         put(tx, status, FailureHistory(name=stored.name).observing(stored) if stored.has_observations else None)
         return
     new = replace(
@@ -333,6 +333,8 @@ def record(
         has_failed=verdict.level not in PASSED,
         before=old,
     )
+    if verdict.reason("downgraded"):
+        new = _after_downgrade(tx, new, patch, verdict)
     new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
     if verdict.is_restored or ((old.damage or old.loss) and not (new.damage or new.loss)):
         new = replace(new, restored_at=patch.finished_at or patch.created_at)
@@ -504,6 +506,22 @@ def _after_stop(
         search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
         allowed=[version for version in old.allowed if version not in failed],
         released=[version for version in old.released if version not in failed],
+    )
+
+
+def _after_downgrade(tx: Tx, own: FailureHistory, patch: StoredOrder, verdict: TargetVerdict) -> FailureHistory:
+    """Return a history that also holds the versions whose downgrade has repaired the target during its patch."""
+    (report,) = _reports(tx, patch, ())
+    guilty = [(one.name, one.version) for one in report.mended_by()]
+    return replace(
+        own,
+        broken_at=patch.finished_at or patch.created_at,
+        broke_clone=False,
+        harm=None if own.damage else Harm.of(patch.id, verdict),
+        units=list(dict.fromkeys([*_units([report]), *own.units]))[:MAX_UNITS],
+        search=own.search.blaming(guilty),
+        allowed=[version for version in own.allowed if version not in guilty],
+        released=[version for version in own.released if version not in guilty],
     )
 
 

@@ -48,10 +48,10 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
 def undone_by_admin(versions: Sequence[Version], downgraded: Collection[Version]) -> str:
     """Return the sentences on versions that an admin has undone, some of them perhaps by a downgrade."""
     ways = {
-        "downgraded": [one for one in versions if one in downgraded],
-        "rolled back": [one for one in versions if one not in downgraded],
+        "A downgrade has taken back": [one for one in versions if one in downgraded],
+        "An admin has rolled back": [one for one in versions if one not in downgraded],
     }
-    return " ".join(f"An admin has {verb} {describe(some)}." for verb, some in ways.items() if some)
+    return " ".join(f"{start} {describe(some)}." for start, some in ways.items() if some)
 
 
 def until(names: Iterable[str]) -> str:

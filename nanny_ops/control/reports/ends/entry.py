@@ -41,6 +41,7 @@ from nanny_ops.protocol.views.upkeep import UpkeepRow
 _DUTIES = {
     "no_protection": "patched unprotected",
     "reboot_required": "needs a reboot",
+    "downgraded": "one update downgraded",
     "security_updates_left": "security updates left",
 }
 #: The warnings whose detail says all.

@@ -6,10 +6,11 @@ from collections.abc import Iterable, Sequence
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.downgrade.record import Entry
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.protocol.downgrade import SAVED_FOR
 
 #: Services of which it is asked what they use.
 MAX_SERVICES = 60
@@ -42,13 +43,13 @@ def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     packages = {package.name.partition(":")[0] for entry in entries for package in entry.update.packages}
     ran_before = {name for entry in entries for name in entry.services}
     found = [name for name in failed if name in ran_before]
-    query = shell.query("uses", "0", *[*failed, *running][:MAX_SERVICES], seconds=60, max_output=400_000)
+    since = context.now() - 2 * SAVED_FOR  # it only keeps the answer short, so the guest's clock may be wrong
+    query = uses.query(int(since.timestamp()), *[*failed, *running][:MAX_SERVICES])
     (answer,) = target_query.run_queries(context.target, [query])
-    for row in answer.output.splitlines():
-        match row.split():
-            case [name, why, package, _] if package in packages:
-                if name in failed or (name in running and why != "called"):
-                    found.append(name)
+    for use in uses.read(answer):
+        has_loaded_it = use.user in running and use.why != "called"
+        if use.package in packages and (use.user in failed or has_loaded_it):
+            found.append(use.user)
     return found
 
 

@@ -24,8 +24,6 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import RemainingPackage, Suspect
 
 STEP = "downgrade"
-#: Sources that are tried; each costs two restarts and a health check.
-MAX_SUSPECTS = 3
 #: The options of the patch that its downgrade gets too.
 _PASSED_ON = ("--restart-services", "--restart-except=", "--lock-timeout=", "--inventory=")
 #: A run that is partial has installed all, and a service has not started again.
@@ -99,20 +97,11 @@ def _try_suspects(context: JobContext, stdout: bytes) -> str:
 
 
 def _suspects(context: JobContext, stdout: bytes, named: list[Suspect]) -> tuple[list[Entry], str]:
-    """Return the updates to try, and why the next cannot go back; behind that one, a less likely one is not tried."""
-    entries = saving.of_run(context, stdout)
-    updates = [entry.update for entry in entries]
+    """Return the updates to try, and why there are no more; a package that dpkg could not install comes first."""
+    entries = {entry.update.source: entry for entry in saving.of_run(context, stdout)}
     names = [*(one.name for one in note.read(stdout).failed), *(one.name for one in named)]
-    if not names and len(updates) == 1:
-        names = [updates[0].source]
-    found: list[Entry] = []
-    for name in names:
-        if refusal := downgrade.refusal(name, updates, context.now()):
-            return found, f"{name} was not downgraded. {refusal.reason}"
-        found += [entry for entry in entries if entry.update.has(name) and entry not in found]
-        if len(found) >= MAX_SUSPECTS:
-            break
-    return found, "" if found else "Nothing was downgraded, since no update is a likely cause."
+    sources, why = downgrade.unattended(names, [entry.update for entry in entries.values()], context.now())
+    return [entries[source] for source in sources], why
 
 
 def _try(context: JobContext, entry: Entry, first: Breakdown) -> str:

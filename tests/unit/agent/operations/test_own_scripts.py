@@ -54,3 +54,16 @@ def test_exclusions_that_come_with_the_start_are_checked_too(bench: Bench) -> No
 
 def test_a_name_is_no_path(bench: Bench) -> None:
     assert bench.refusal(**APT | {"shipped_script": "../common"}) is Outcome.SCRIPT_UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("order", "saves"),
+    [
+        ({"save_packages": True, "probes": [{"kind": "services"}]}, True),
+        ({"save_packages": True}, False),
+        ({"probes": [{"kind": "services"}]}, False),  # as from an older control plane
+    ],
+)
+def test_only_a_careful_patch_saves_packages(bench: Bench, order: dict[str, Any], saves: bool) -> None:
+    bench.run(**APT, **order)
+    assert bench.machine.started[0].plan.save_packages is saves

@@ -37,7 +37,10 @@ def test_the_command_of_the_mail_ends_the_symptom_by_a_careful_patch(node: Node)
     patch, check = node.records
     assert (patch["protect"], patch["rollback"], patch["restart_services"]) == ("prefer-snapshot", "auto", True)
     assert check["regression_check"]["alone"]
-    assert node.story().lines()[:2] == ["The symptom has ended after a downgrade.", "An admin has downgraded nginx 2."]
+    assert node.story().lines()[:2] == [
+        "The symptom has ended after a downgrade.",
+        "A downgrade has taken back nginx 2.",
+    ]
     assert messages(node, "downgrade.ended")[0].title == "web1: nginx downgraded; the symptom has ended"
     assert messages(node, "patch.ended")[2].title.partition(": ")[2].startswith("downgrade")
 

@@ -151,7 +151,7 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     assert first == second
     node.work()
     assert "The symptom has ended." in console.get(first).text
-    assert "An admin has downgraded" in console.get("/console").text
+    assert "A downgrade has taken back" in console.get("/console").text
     assert "Downgrade request" in console.get("/console/orders").text
 
 
