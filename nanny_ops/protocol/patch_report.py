@@ -176,8 +176,8 @@ class ServiceChange:
     #: Such as ``nginx.service`` or ``tcp/443``.
     name: Name
     #: gone, failed, crashing, loopback, disabled (at boot), cannot_start (again), replaced (by another version),
-    #: stopped (by a signal), unaccepted (its connections), deserted (by its clients), changed, new, or unknown (still
-    #: starting, not checked, or too many to compare).
+    #: stopped (by a signal), unaccepted (its connections), deserted (by its clients), unsteady (it fails now and
+    #: then), changed, new, or unknown (still starting, not checked, or too many to compare).
     how: Word = ""
     #: Whether the target no longer serves something that it did, or will not after its next start.
     lost: bool = False
