@@ -85,6 +85,7 @@ jobs:
           - vm-kernel
           - automation
           - downgrades
+          - regressions
     steps:
       - *git
       - *checkout

@@ -151,6 +151,7 @@ SHARDS = (
         repeats=("tests/integration/downgrades/",),
         images=("debian-11-demo",),
     ),
+    Shard("regressions", files=_tests("machines", "regression_check"), images=("regressions",), processes=1),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
 _REPEATS = [(place, shard) for shard in SHARDS for place in shard.repeats]
