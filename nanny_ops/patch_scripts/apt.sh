@@ -166,6 +166,7 @@ fi
 
 [ -z "$downgrades" ] || run_downgrade
 expire_saved
+$dry_run || give_way /dev/null # the indexes need room too
 check_damage
 if $no_refresh; then use_present_indexes; else read_indexes; fi
 recall
@@ -199,7 +200,7 @@ if [ -s "$work/plan" ]; then
 fi
 [ -s "$work/plan" ] || no_changes
 close_cache
-give_way "$work/plan"
+[ ! -s "$work/plan" ] || give_way "$work/plan"
 check_room "$work/plan"
 save_packages "$work/plan"
 ! $dry_run || finish "$work/plan"

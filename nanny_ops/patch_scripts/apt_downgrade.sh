@@ -194,7 +194,7 @@ run_downgrade() {
     : >"$work/policy"
     plan_downgrade
     readable <"$work/planned" | sed 's/^upgrade/replace/'
-    give_way "$work/planned"
+    [ ! -s "$work/planned" ] || give_way "$work/planned"
     check_room "$work/planned"
     save_packages "$work/asked-plan"
     if $dry_run; then report_pending; finish "$work/planned"; fi

@@ -74,7 +74,7 @@ room_reserve=204800
 
 # Remove saved packages that are in the way of a plan. A dry run only tells check_room of their room.
 give_way() { # plan
-    [ -d "$saved_packages" ] && [ -s "$1" ] || return 0
+    [ -d "$saved_packages" ] || return 0
     set -- "$(room_after "$1")" "$(spare_sets | add_up)"
     [ -n "$1" ] && [ "$1" -lt "$room_reserve" ] && [ $(($1 + $2)) -ge 0 ] || return 0
     free_saved $((room_reserve - $1)) || free_saved "$2"

@@ -85,7 +85,7 @@ def test_the_oldest_set_makes_room_for_a_new_one(guest: Root) -> None:
     assert sets(guest) == ["app_1", "newer_1"]
 
 
-def test_saved_packages_give_way_to_a_patch_that_needs_their_room(guest: Root) -> None:
+def test_saved_packages_give_way_to_a_patch_on_a_full_disk(guest: Root) -> None:
     install(guest, Package("app", "1"))
     limit_cache(guest, 12)
     earlier_set(guest, "earlier", 10, days=1)
@@ -97,6 +97,16 @@ def test_saved_packages_give_way_to_a_patch_that_needs_their_room(guest: Root) -
     assert sets(guest) == []
     assert not_saved(guest) == {"app": "no_room"}
     assert guest.version("app") == "2"
+
+
+def test_only_the_oldest_set_gives_way_to_a_large_download(guest: Root) -> None:
+    install(guest, Package("app", "1"))
+    limit_cache(guest, 245)
+    earlier_set(guest, "older", 20, days=9)
+    earlier_set(guest, "newer", 20, days=2)
+    publish(guest, "vendor", [large("app", "2", 6)])
+    succeed(guest)
+    assert sets(guest) == ["newer_1"]
 
 
 def test_the_daily_check_removes_sets_after_14_days_and_lists_the_others(guest: Root) -> None:
