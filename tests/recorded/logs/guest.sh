@@ -7,7 +7,7 @@ set_up() {
     ln -sf /usr/share/zoneinfo/Asia/Tokyo /etc/localtime
     ip address add 192.0.2.7/32 dev lo; ip address add 203.0.113.9/32 dev lo
     useradd -m -s /bin/sh anna; echo anna:hunter2 | chpasswd
-    ssh-keygen -A; ssh-keygen -q -t ed25519 -N '' -f /root/key; install -D /root/key.pub /home/anna/.ssh/authorized_keys
+    ssh-keygen -A; ssh-keygen -q -t ed25519 -N '' -f /root/key; install -D /root/key.pub ~anna/.ssh/authorized_keys
     mkdir -p /opt/shop/logs /usr/share/php /var/www/html/notes
     echo '<?php function render() { echo "Notes"; }' >/usr/share/php/render.php
     echo '<?php require "render.php"; render();' >/var/www/html/notes/index.php
@@ -56,12 +56,12 @@ passwords() {
 restart() { systemctl restart $SERVICES; sleep 5; }
 mend() {
     rm -f /opt/fault; passwords hunter2; sed -i s/draw/render/ /usr/share/php/render.php; postconf mailbox_command=
-    echo address=/shop.test/192.0.2.1 >/etc/dnsmasq.d/shop.conf; chmod 644 /home/anna/.ssh/authorized_keys
+    echo address=/shop.test/192.0.2.1 >/etc/dnsmasq.d/shop.conf; chmod 644 ~anna/.ssh/authorized_keys
     restart
 }
 harm() {
     touch /opt/fault; passwords other; sed -i s/render/draw/ /usr/share/php/render.php; postconf 'mailbox_command=/usr/bin/procmail'
-    rm /etc/dnsmasq.d/shop.conf; chmod 666 /home/anna/.ssh/authorized_keys
+    rm /etc/dnsmasq.d/shop.conf; chmod 666 ~anna/.ssh/authorized_keys
     restart
 }
 

@@ -121,7 +121,7 @@ function see_crash(text,    lower) {
     # A stranger may choose any word as a user name or a path.
     if (lower ~ /(exit|exited|killed|terminated|died|got|caught|fatal|error:)[a-z ]* signal:? (4|6|7|8|11)[^0-9]/ && lower !~ /user |"|'/) crash(text, 1)
     else if (names_client || user != "") return 0
-    else if (lower ~ /segfault|segmentation fault|core dumped|sig(segv|abrt|bus|ill)|exit signal (abort|bus|illegal)|^panic: |assertion .*failed/) crash(text, 1)
+    else if (lower ~ /segfault|segmentation fault|core dumped|sig(segv|abrt|bus|ill)|exit signal (abort|bus|illegal)|^panic: |assertion `.* failed[.]/) crash(text, 1)
     else if (lower ~ /(worker|child|process) .*(signal 9|sigkill)/) crash(text, 0)
     else return 0
     return 1

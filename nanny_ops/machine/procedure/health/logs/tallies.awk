@@ -16,6 +16,8 @@ function request_counts(n,    id, status, second) {
     if ((status == 404 || status == 410) && !((sources[n], users[n]) in served)) return 0
     if ((id, clients[n]) in known) return 1
     if (status < 500) return 0
+    # The days before are rotated away, so only the stored counts can judge.
+    if (!lines[sources[n], "before"]) return !(id in is_group)
     return (is_known(n) && (!(id in is_group) || guesses[clients[n]] < 3)) || (!(id in is_group) && guesses[clients[n]] < 3 && (users[n] !~ /\?/ || (sources[n], users[n]) in served))
 }
 function counts(n) {
