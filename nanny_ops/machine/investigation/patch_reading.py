@@ -43,8 +43,8 @@ def compared(target: Commands, period: Period, now: datetime) -> RecentPatches:
     """Return the recent patches with the present symptoms, or with those of the last check if that fails."""
     before = period.good_state.before
     try:
-        answers = target_query.run_queries(target, look.queries(before, read_only=True))
-        present = look.parse(answers)
+        answers = target_query.run_queries(target, look.queries(before, read_only=True, states_only=True))
+        present = look.parse(answers, states_only=True)
     except MachineError as error:
         return replace(kept(period, now), unread=[error.message])
     if present.served.system != period.system:

@@ -1,24 +1,10 @@
 # shellcheck shell=sh disable=SC2086,SC2046
 # Print what ties packages to some services: a row has a reason and a package, or "program" and what a service runs.
 # Arguments: the time of the patch, then named=PATH, logged=PATH, unit=NAME and neighbour=NAME, the most telling first.
+# Follows file_owners.sh.
 export LC_ALL=C
 since=$1
 shift
-owners() { # the paths are on stdin
-    paths=$(grep -E '^/[A-Za-z0-9_./+@-]+$' | sed 'p; s|^/usr/\(s\{0,1\}bin\)|/\1|; s|^/usr/lib|/lib|; t; s|^/lib|/usr/lib|' |
-        awk '!seen[$0]++' | head -n 200)
-    [ -n "$paths" ] || return 0
-    if command -v dpkg-query >/dev/null; then
-        dpkg-query -S $paths | sed '/^diversion/d; s/: \/.*//; s/:[a-z0-9]*//g; s/, /\n/g'
-    elif command -v rpm >/dev/null; then
-        rpm -qf --qf '%{NAME}\n' $paths | grep -v ' '
-    elif command -v apk >/dev/null; then
-        # With -q, apk 2 prints all names on one line.
-        apk info -W $paths | sed -n 's/.* is owned by \(.*\)-[0-9][^-]*-r[0-9]*$/\1/p'
-    else
-        pacman -Qoq $paths
-    fi
-}
 as() { awk -v why="$1" '$0 != "" && !seen[$0]++ && ++count <= 100 { print why, $0 }'; }
 # A file that the update has removed has no owner any more, but its folder has.
 with_folders() { while read -r path; do echo "$path"; [ -e "$path" ] || dirname "$path" | grep -E '^(/[^/]+){3}'; done; }

@@ -17,6 +17,8 @@ _PARTS = {
     ),
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),
+    "owners": ("file_owners",),
+    "uses": ("file_owners",),
     "plugins": ("own_program",),
     "signs": ("log_files", "telling", "logs/vocabulary.awk", "log_lines/repeats"),
 }
@@ -31,6 +33,7 @@ _ASK_INIT = (
     "signs",
     "start",
     "units",
+    "uses",
 )
 
 #: What makes a program of the admin fit to run; the updaters of applications need it too.

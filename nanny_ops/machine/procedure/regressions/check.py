@@ -73,7 +73,7 @@ def read_logs(target: Commands, period: Period, unread: list[str], *, may_read: 
     if not logs:
         unread.append(LOGS_FORBIDDEN)
         return period, seen
-    found = events.read(period.good_days, logs[0])
+    found = events.read(period.good_days, logs[0], period.patches)
     unread += found.unread
     seen = replace(seen, symptoms=found.symptoms, has_read_logs=found.is_read)
     return replace(period, good_days=found.good_days), seen

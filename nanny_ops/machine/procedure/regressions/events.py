@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from nanny_ops.machine.procedure.health.logs import reading, symptoms
 from nanny_ops.machine.procedure.health.logs.counts import Events
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.regressions.period import KEPT, GoodDays
+from nanny_ops.machine.procedure.regressions.period import KEPT, GoodDays, ObservedPatch
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, bounded, key_of, stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.regression import COUNTED, ENDED, FAILS, UNUSED, Regression, Tally
@@ -41,10 +41,11 @@ def query(days: GoodDays, look: Look, known: Sequence[Regression] = ()) -> Query
     )
 
 
-def read(days: GoodDays, answer: QueryResult) -> Counted:
+def read(days: GoodDays, answer: QueryResult, patches: Sequence[ObservedPatch] = ()) -> Counted:
     """Compare the answer to :func:`query` with the days before the patch."""
     logged = reading.read(answer)
-    found = symptoms.symptoms(logged, days.events)
+    later = [patch.ended for patch in patches if patch.began > days.began]
+    found = symptoms.symptoms(logged, days.events, later_patches=later)
     is_calm = bool(logged.time) and not any(map(_has_begun_to_fail, found))
     converted = [_to_symptom(one) for one in found]
     return Counted(with_events(days, logged.before), converted, logged.unread, bool(logged.time), is_calm)

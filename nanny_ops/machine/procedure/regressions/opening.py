@@ -6,7 +6,7 @@ from dataclasses import replace
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe, target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import uses
+from nanny_ops.machine.procedure.health import difference, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import changes, events, states, stops
@@ -87,7 +87,8 @@ def extended(
     versions = {name: version for name, version in found.versions.items() if name in own}
     patch = replace(patch, versions=versions, users=uses.by_service(used, [one.name for one in patch.updates]))
     days = events.read(days, logs[0]).good_days if logs else days
-    period = Period(patches=[patch], good_state=replace(baseline, last=None), good_days=days)
+    good_state = replace(baseline, before=difference.without_quotes(before), last=None)
+    period = Period(patches=[patch], good_state=good_state, good_days=days)
     return changes.noted(_joined(context, earlier, period) if earlier else period, found, own)
 
 
@@ -140,7 +141,7 @@ def _next_good_days(context: JobContext, earlier: Period, new: Period) -> GoodDa
     if not any(patch.id == days.patch_id and patch.is_observed(context.now()) for patch in earlier.patches):
         return new.good_days
     (answer,) = target_query.run_queries(context.target, [events.query(days, new.good_state.before)])
-    if not events.read(days, answer).is_calm:
+    if not events.read(days, answer, earlier.patches).is_calm:
         return None
     return events.with_events(new.good_days, days.events)
 

@@ -10,6 +10,7 @@ from nanny_ops.machine.procedure.health import abilities, baseline, difference, 
 from nanny_ops.machine.procedure.health.asking import caller
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import Finding
+from nanny_ops.machine.procedure.health.logs.symptoms import QUIET
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import stops
@@ -20,6 +21,8 @@ from nanny_ops.protocol.regression import Regression
 
 #: Seconds until a new loss is looked at again, so that a restart in passing is none.
 SECOND_LOOK = 30
+#: Seconds after Docker's start in which a container may end because another one is not up yet.
+SETTLED = 600
 #: The kinds of findings that count, each with what its subject did before the patch.
 _BEFORE = {
     "service": "ran",
@@ -79,7 +82,7 @@ def losses(period: Period, now: Look, stopped: set[str], unsteady: Collection[tu
 
 def _look(context: JobContext, period: Period) -> States:
     before, began = period.good_state.before, context.pace.tick()
-    now = look.parse(target_query.run_queries(context.target, look.queries(before)))
+    now = look.parse(target_query.run_queries(context.target, look.queries(before, states_only=True)), states_only=True)
     if now.served.system != period.system:
         return States(now, [], set(), set(), [], [])
     now = fetching.again(context, Course(before), now, is_carried=period.good_state.is_carried)
@@ -87,6 +90,7 @@ def _look(context: JobContext, period: Period) -> States:
     stopped = stops.on_purpose(context.target, before, now)
     found = losses(period, now, stopped, baseline.unsteady(context, period.good_state))
     symptoms = [to_symptom(finding, now) for finding in found]
+    symptoms += restarted_containers(period, now)
     failed, unasked = _run_probes(context, period, now)
     lost = {finding.change.item.name for finding in found}
     symptoms += [one for one in failed if one.regression.service not in stopped | lost]
@@ -117,6 +121,31 @@ def to_symptom(finding: Finding, now: Look) -> Symptom:
         strangers_can_cause=item.kind != "timer",  # by day, a client can crash or overload any server
     )
     return Symptom(bounded(regression))
+
+
+def restarted_containers(period: Period, now: Look) -> list[Symptom]:
+    """Return the containers that Docker has restarted lately, and never before the patch; no log has those crashes."""
+    engine_started = (now.engine.started or 0) if now.engine else 0
+    earliest = max(period.patches[-1].ended, engine_started + SETTLED, now.time - QUIET)
+    found = []
+    for name, container in now.containers.items():
+        old = period.good_state.before.containers.get(name)
+        has_crashed = container.restarts >= 2 and container.result != "success" and container.started > earliest
+        if old is None or old.restarts or not has_crashed:
+            continue
+        regression = Regression(
+            key=key_of("process", name, name),
+            signal="process",
+            subject=name,
+            service=name,
+            since=stamp(container.started),
+            last_at=stamp(container.started),
+            text=f"Docker has restarted {name} {container.restarts} times.",
+            before="Before the patch, it had needed no restart.",
+            strangers_can_cause=True,
+        )
+        found.append(Symptom(bounded(regression)))
+    return found
 
 
 def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Symptom], list[str]]:

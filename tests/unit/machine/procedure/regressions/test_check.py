@@ -1,6 +1,7 @@
 """The regression check over a week of patches; ``tests/machines/test_regression_check.py`` has a real guest."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -8,9 +9,11 @@ import pytest
 from nanny_ops.machine.interface.plan import Plan, RegressionPlan
 from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure.health import carrying
+from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.logs import reading
 from nanny_ops.machine.procedure.health.logs.counts import Counts, Events
-from nanny_ops.machine.procedure.regressions import check, symptom
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.regressions import check, states, symptom
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.trust import regression_check
 from nanny_ops.machine.trust.policy import Policy
@@ -229,6 +232,16 @@ def test_an_investigation_finds_a_regression_before_any_check_and_stores_nothing
     recent = patch_reading.compared(guest.play.target, guest.period(), guest.play.now())
     assert [(one.key in recent.current, names(one)) for one in recent.regressions] == [(True, ["app"])]
     assert guest.period().regressions == []
+
+
+@pytest.mark.parametrize(("before", "since", "count"), [(0, 2, 1), (0, 1, 0), (1, 9, 0)])
+def test_repeated_restarts_of_a_steady_container_are_crashes(guest: Guest, before: int, since: int, count: int) -> None:
+    def look(restarts: int) -> Look:
+        row = f"0||a1|/shop|running|9|0|{guest.play.now():%FT%T}|||{restarts}|image|always|false|bridge|0|||"
+        return Look(profile_rows=[], rows=[f"now\t{guest.now()}\tboot", f"container\t{row}"])
+
+    period = replace(guest.period(), good_state=Baseline(order_id="job-1", before=look(before)))
+    assert len(states.restarted_containers(period, look(since))) == count
 
 
 def test_a_quote_has_no_address_of_a_client_and_no_query_string() -> None:
