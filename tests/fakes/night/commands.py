@@ -96,5 +96,5 @@ def _schedule(scenario: Scenario, selected: list[int], unticked: list[int]) -> S
     if scenario.has_updaters:
         terms["policy"]["run_updaters"] = True
     if scenario.has_old_terms:
-        del terms["max_rollbacks"], terms["policy"]["undo_losses"]
+        del terms["max_rollbacks"], terms["policy"]["undo_losses"], terms["policy"]["auto_downgrade"]
     return msgspec.convert(terms, ScheduleRequest)

@@ -13,3 +13,4 @@ def test_unchanged_clauses_are_left_out(sim):
     assert "at most 8 rollbacks of a guest)." in changed
     assert '"a lost function is undone" no longer applies.' in said("schedule change two --no-undo-losses")
     assert "After a failure: a lost function is undone (added)." in said("schedule change two --undo-losses")
+    assert "Save packages: no" in said("schedule change two --no-save-packages")
