@@ -93,7 +93,9 @@ class _Course:
         source = progress.waiting.pop(0) if self._spec.search else ""
         if progress.on_trial:
             progress.changed_at, progress.symptom = patch.finished_at or self._now, "unknown"
-        if progress.on_trial and patch.outcome in GOOD and not progress.is_worse:
+        # The downgrade of an innocent update is partial if it cannot restart the service that is broken anyway.
+        is_done = patch.outcome in GOOD or (self._spec.search and patch.outcome == Outcome.PARTIAL)
+        if progress.on_trial and is_done and not progress.is_worse:
             self._check()
         elif self._spec.search and progress.on_trial:
             progress.is_worse = True
@@ -192,7 +194,9 @@ class _Course:
 
     def _fail(self, patch: StoredOrder, subject: str) -> None:
         outcome = Outcome(patch.outcome or Outcome.UNKNOWN)
-        if outcome in GOOD:
+        if outcome in GOOD and patch_verdict.of(patch).level == "unknown":
+            outcome = Outcome.UNKNOWN
+        elif outcome in GOOD:
             outcome = Outcome.UNHEALTHY if symptoms.needs_repair(self._machine) else Outcome.PARTIAL
         elif outcome is Outcome.EXPIRED and patch.started_at:
             outcome = Outcome.UNKNOWN

@@ -69,7 +69,7 @@ def read(
 
 def _of_regression(symptom: Regression, changed_at: datetime) -> SymptomState:
     if not symptom.is_open:
-        return "ended"
+        return "unknown" if symptom.signal == offer.CRASH else "ended"
     return "stays" if offer.has_failed_since(symptom, changed_at) else "unknown"
 
 

@@ -20,8 +20,11 @@ from nanny_ops.control.support.validators import is_package
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.regression import COUNTED, FAILS, Regression
+from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
+
+#: The signal of a crash. Its node closes that when the suspect goes, since no success can show its end.
+CRASH = "process"
 
 
 @dataclass(frozen=True)
@@ -74,15 +77,17 @@ def ended(own: FailureHistory) -> str:
     """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
     downgraded = set(own.downgraded).intersection(own.undone)
     over = [one for one in own.regressions if not (one.symptom.is_open or one.symptom.is_weak)]
-    if any(downgraded.intersection(one.suspects) for one in over):
-        return "The symptom has ended after a downgrade."
+    if signals := {one.symptom.signal for one in over if downgraded.intersection(one.suspects)}:
+        return (
+            "No crash was seen since a downgrade." if CRASH in signals else "The symptom has ended after a downgrade."
+        )
     return "It needs no repair since a downgrade." if downgraded and own.restored_at >= own.undone_at else ""
 
 
 def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
-    """Return whether a check after a change has seen a symptom. Older failures in a log say nothing about that."""
-    is_old = symptom.signal in COUNTED and (parse_reported(symptom.last_at) or EPOCH) < changed_at
-    return symptom.state == FAILS and not is_old
+    """Return whether a check after a change has seen a symptom. It also stays open while it cannot be read."""
+    last_at = parse_reported(symptom.last_at) or EPOCH
+    return symptom.state == FAILS and last_at >= changed_at.replace(microsecond=0)
 
 
 def of(tx: Tx, place: Place, named: str, suspects: Sequence[str], since: datetime = EPOCH) -> Offer:

@@ -75,8 +75,16 @@ def test_the_wrong_package_fails_and_the_story_offers_the_next_suspect(node: Nod
     assert node.story().way_back == "nanny-ops patch downgrade 100 openssl"
 
 
-def test_old_failures_in_a_log_say_nothing_about_a_downgrade(node: Node) -> None:
-    node.signal, node.has_clients = "request", False
+def test_a_moment_without_a_crash_is_no_proof_of_its_end(node: Node) -> None:
+    node.signal = "process"
+    node.monday("nginx")
+    assert node.downgrade("nginx")["symptom"] == "unknown"
+    assert node.story().summary == "No crash was seen since a downgrade."
+
+
+@pytest.mark.parametrize("signal", ["request", "page"])
+def test_failures_from_before_a_downgrade_say_nothing_about_it(node: Node, signal: str) -> None:
+    node.signal, node.has_clients = signal, False
     node.monday("nginx")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("ok", "unknown")
