@@ -17,9 +17,9 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Step
 from nanny_ops.control.orders import lifecycle, order_service, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.downgrade import recent_updates
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, recent_updates
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -92,7 +92,7 @@ class _Course:
         progress.is_worse = verdict.level in DOWN
         source = progress.waiting.pop(0) if self._spec.search else ""
         if progress.on_trial:
-            progress.changed_at, progress.symptom = patch.finished_at or self._now, "unknown"
+            progress.changed_at, progress.symptom = patch_downgrade.ended_at(patch, self._now), "unknown"
         # The downgrade of an innocent update is partial if it cannot restart the service that is broken anyway.
         is_done = patch.outcome in GOOD or (self._spec.search and patch.outcome == Outcome.PARTIAL)
         if progress.on_trial and is_done and not progress.is_worse:

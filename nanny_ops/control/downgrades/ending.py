@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.downgrade import offer
+from nanny_ops.control.patching.failure import downgrade_offer
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -42,7 +42,7 @@ def unseen(machine: Machine, progress: Progress) -> str:
     """Return the result for a target on which no check has seen a fault."""
     if not progress.downgraded:
         return "None of these updates is installed."
-    again = offer.reinstall_command(machine.named, progress.downgraded)
+    again = downgrade_offer.reinstall_command(machine.named, progress.downgraded)
     return f"No check had seen a fault, so test it yourself. If it stays, '{again}' undoes the downgrade."
 
 
@@ -58,9 +58,11 @@ def stays(machine: Machine, progress: Progress) -> str:
     """Return the result of a downgrade by name that has not ended all symptoms."""
     lines = ["One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."]
     if progress.on_trial:
-        lines.append(f"To undo the downgrade, run '{offer.reinstall_command(machine.named, progress.on_trial)}'.")
+        lines.append(
+            f"To undo the downgrade, run '{downgrade_offer.reinstall_command(machine.named, progress.on_trial)}'."
+        )
     if machine.updates:
-        lines.append(f"'{offer.command(machine.named)}' lists the other updates.")
+        lines.append(f"'{downgrade_offer.command(machine.named)}' lists the other updates.")
     return " ".join(lines)
 
 
@@ -71,7 +73,7 @@ def not_found(machine: Machine, progress: Progress) -> str:
     if not untried:
         return f"{start} To look for another cause, run 'nanny-ops investigate {machine.named}'."
     rest = counted(len(untried), "update was", "updates were")
-    return f"{start} {rest} not tried; see '{offer.command(machine.named)}', or repeat the search."
+    return f"{start} {rest} not tried; see '{downgrade_offer.command(machine.named)}', or repeat the search."
 
 
 def failure(patch: StoredOrder, subject: str) -> str:

@@ -17,7 +17,7 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.parent import ParentKind, lock
 from nanny_ops.control.orders.store import order_store, wakeup_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.downgrade import recent_updates
+from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, DowngradeRun
 from nanny_ops.protocol.operation import OPEN, Status

@@ -9,8 +9,8 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.target import Target
-from nanny_ops.control.patching.downgrade import recent_updates
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.protocol.downgrade import RecentUpdate
 
 

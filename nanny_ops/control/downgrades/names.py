@@ -6,7 +6,7 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
-from nanny_ops.control.patching.downgrade import offer, recent_updates
+from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import Conflict
@@ -54,4 +54,5 @@ def _unknown(machine: Machine, name: str) -> str:
     known = {word for one in machine.updates for word in (one.source, *(package.name for package in one.packages))}
     close = difflib.get_close_matches(name, known, n=1) or sorted(word for word in known if name in word)
     hint = f" Did you mean {close[0]}?" if close else ""
-    return f"{machine.name} has no recent update of {name!r}.{hint} '{offer.command(machine.named)}' lists them all."
+    listing = downgrade_offer.command(machine.named)
+    return f"{machine.name} has no recent update of {name!r}.{hint} '{listing}' lists them all."

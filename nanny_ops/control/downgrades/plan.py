@@ -11,9 +11,9 @@ from nanny_ops.control.downgrades import choices, names, steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import hold, options
-from nanny_ops.control.patching.downgrade import offer, recent_updates
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
@@ -124,7 +124,7 @@ def _to_try(
     tx: Tx, machine: Machine, updates: Sequence[DowngradeChoice], progress: Progress, now: datetime
 ) -> list[DowngradeChoice]:
     """Return the updates for a search, but none that a user's hold would keep from coming back. Raises Conflict."""
-    listing = f"'{offer.command(machine.named)}' lists the updates"
+    listing = f"'{downgrade_offer.command(machine.named)}' lists the updates"
     if not progress.symptoms:
         raise Conflict(
             f"No check sees a fault on {machine.name}, so a search could not tell its end. "
@@ -164,7 +164,7 @@ def _effects(found: Prepared) -> list[str]:
 def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
     notes = []
     for update in machine.downgraded:
-        again = offer.reinstall_command(machine.named, [update])
+        again = downgrade_offer.reinstall_command(machine.named, [update])
         notes.append(f"{update.source} is downgraded; '{again}' installs its update again.")
     if refusal := patch_downgrade.refusal_by(machine.agent):
         return [*notes, refusal]

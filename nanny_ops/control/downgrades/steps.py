@@ -13,7 +13,7 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict

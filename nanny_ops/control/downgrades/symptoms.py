@@ -7,8 +7,14 @@ from datetime import datetime
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.downgrade import offer
-from nanny_ops.control.patching.failure import condition, failure_history, regressions, repair_check, story
+from nanny_ops.control.patching.failure import (
+    condition,
+    downgrade_offer,
+    failure_history,
+    regressions,
+    repair_check,
+    story,
+)
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
@@ -69,8 +75,8 @@ def read(
 
 def _of_regression(symptom: Regression, changed_at: datetime) -> SymptomState:
     if not symptom.is_open:
-        return "unknown" if symptom.signal == offer.CRASH else "ended"
-    return "stays" if offer.has_failed_since(symptom, changed_at) else "unknown"
+        return "unknown" if symptom.signal == downgrade_offer.CRASH else "ended"
+    return "stays" if downgrade_offer.has_failed_since(symptom, changed_at) else "unknown"
 
 
 def _of_probes(report: PatchReport) -> SymptomState:

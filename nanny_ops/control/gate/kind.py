@@ -17,7 +17,7 @@ from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import withholding
 from nanny_ops.control.patching.kind import PatchKind
 from nanny_ops.control.patching.spec import PatchSpec

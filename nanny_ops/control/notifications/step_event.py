@@ -3,8 +3,8 @@
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store

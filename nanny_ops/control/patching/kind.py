@@ -46,9 +46,9 @@ from nanny_ops.control.patching import (
     status_update,
     updater,
 )
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
 from nanny_ops.control.patching.failure import left_broken, next_steps, withholding
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress

@@ -26,11 +26,10 @@ from nanny_ops.control.patching import (
     status_update,
     updater,
 )
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
-from nanny_ops.control.patching.downgrade import recent_updates
-from nanny_ops.control.patching.failure import failure_history, undone_patch
+from nanny_ops.control.patching.failure import failure_history, recent_updates, undone_patch
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec

@@ -28,8 +28,7 @@ from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.downgrade import offer
-from nanny_ops.control.patching.failure import undone_patch
+from nanny_ops.control.patching.failure import downgrade_offer, undone_patch
 from nanny_ops.control.patching.store import patch_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
@@ -247,8 +246,10 @@ def _effects(guest: Guest) -> list[str]:
 def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     warnings = []
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
-    if offer.of(tx, (guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
-        warnings.append(f"To take back only the harmful update and keep all data, run '{offer.command(named)}'.")
+    if downgrade_offer.of(tx, (guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
+        warnings.append(
+            f"To take back only the harmful update and keep all data, run '{downgrade_offer.command(named)}'."
+        )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
     if row and (earlier := _of_earlier_try(tx, row)):

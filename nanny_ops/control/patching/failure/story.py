@@ -8,10 +8,10 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests import naming
 from nanny_ops.control.guests.store import record_store
-from nanny_ops.control.patching.downgrade import offer
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import (
     condition,
+    downgrade_offer,
     failure_history,
     held_versions,
     regression_story,
@@ -104,7 +104,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
     """Return the story of one of a target's regressions."""
     named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
-    return _with_offer(regression_story.of(own, first, named), offer.for_regression(tx, place, named, first))
+    return _with_offer(regression_story.of(own, first, named), downgrade_offer.for_regression(tx, place, named, first))
 
 
 def search_by_hand(named: str) -> str:
@@ -133,7 +133,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         elif own.damage is not None:
             story = _of_damage(own, own.damage, held, ways[place], place[1], named)
             if not (ways[place].is_taken or own.damage.is_only_doubt):
-                story = _with_offer(story, offer.for_damage(tx, place, named, own))
+                story = _with_offer(story, downgrade_offer.for_damage(tx, place, named, own))
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
         elif own.regression is not None and not own.is_hopeless:
@@ -152,7 +152,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
     return found
 
 
-def _with_offer(story: Story, found: offer.Offer) -> Story:
+def _with_offer(story: Story, found: downgrade_offer.Offer) -> Story:
     """Put the downgrade before the other steps, since it discards no data."""
     if not found.text:
         return story
@@ -215,7 +215,7 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
     is_last = harm is not None and harm.order_id == own.order_id
     if not (held or is_last or own.is_hopeless or own.is_half_installed):
         return None
-    story = Story(summary=offer.ended(own), cause=_cause(own), held=held)
+    story = Story(summary=downgrade_offer.ended(own), cause=_cause(own), held=held)
     if harm is not None:
         told = of_verdict(harm.order_id, harm.verdict)
         story = replace(

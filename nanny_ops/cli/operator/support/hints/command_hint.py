@@ -128,7 +128,10 @@ def for_verb(ctx: Any, words: Sequence[str]) -> str:
     task = everyday_task.beyond(path, words)
     if meant and task is None and not suggestion.checked(ctx.find_root(), meant):
         task = everyday_task.find(meant) if meant != ["patch", "all"] else None
-    return _hint(ctx.find_root(), meant, task)
+    hint = _hint(ctx.find_root(), meant, task)
+    if meant[:2] == ["snapshot", "rollback"] and list(path) == ["patch"] and "downgrade" not in hint:
+        return f"{hint} That discards data; {quoted('patch', 'downgrade', 'GUEST')} takes only one update back."
+    return hint
 
 
 def _meant_verb(ctx: Any, words: Sequence[str]) -> list[str]:

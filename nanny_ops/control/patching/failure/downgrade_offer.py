@@ -9,12 +9,12 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching.downgrade import order as patch_downgrade
-from nanny_ops.control.patching.downgrade import recent_updates
-from nanny_ops.control.patching.downgrade.recent_updates import Downgraded
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
+from nanny_ops.control.patching.failure.recent_updates import Downgraded
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.protocol import downgrade

@@ -14,6 +14,7 @@ from nanny_ops.control.fleet.store import package_set_store, patch_status_store
 from nanny_ops.control.fleet.store.package_set_store import PackageSet
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
@@ -86,9 +87,10 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         record = replace(record, listed_by=order.id, patch_id=patch_id)
     elif report.recent_updates is not None:
         record = replace(record, listed_by="", patch_id="", tried={})
+    at = patch_downgrade.ended_at(order, now)
     again = {one.source for one in report.downgraded}
     earlier = [one for one in _still_downgraded(tx, status, record) if one.update.source not in again]
-    _put(tx, status, replace(record, downgraded=[*earlier, *(Downgraded(one, now) for one in report.downgraded)]))
+    _put(tx, status, replace(record, downgraded=[*earlier, *(Downgraded(one, at) for one in report.downgraded)]))
 
 
 def remember_search(tx: Tx, place: Place, order_id: str) -> None:

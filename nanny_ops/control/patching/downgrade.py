@@ -1,6 +1,7 @@
 """Where a patch order that downgrades packages differs from other patches."""
 
 from dataclasses import dataclass
+from datetime import datetime
 
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
@@ -9,6 +10,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.agents.feature import DOWNGRADE
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.text.clock import parse_reported
 
 #: The kind of the parent order that places a downgrade, its check, and the steps of a search.
 PARENT_KIND = "downgrade"
@@ -19,6 +21,11 @@ class _Spec:
     downgrade: Downgrade | None = None
 
 
+@dataclass(frozen=True, kw_only=True)
+class _Result:
+    timestamp: str = ""
+
+
 def is_downgrade(order: StoredOrder) -> bool:
     """Return whether an order is a patch that takes updates back."""
     return order.kind == "patch" and order.request_as(_Spec).downgrade is not None
@@ -27,6 +34,11 @@ def is_downgrade(order: StoredOrder) -> bool:
 def is_step(order: StoredOrder) -> bool:
     """Return whether an order was placed for an admin's downgrade or search."""
     return (order.parent_id or "").startswith(f"{PARENT_KIND}-")
+
+
+def ended_at(patch: StoredOrder, now: datetime) -> datetime:
+    """Return the end of a patch by its node's clock, which also dates the symptoms; but never a future time."""
+    return min(parse_reported(patch.result_as(_Result).timestamp) or now, now)
 
 
 def refusal_by(agent: Agent) -> str:
