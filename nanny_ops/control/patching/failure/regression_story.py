@@ -84,7 +84,8 @@ def _changes(changes: Sequence[LaterChange]) -> str:
     names = []
     for change in changes:
         at = parse_reported(change.at)
-        names.append(f"{change.name} ({at:{_TIME}})" if at else change.name)
+        name = f"the stop of {change.name}" if change.kind == "stop" else change.name
+        names.append(f"{name} ({at:{_TIME}})" if at else name)
     return join_names(names)
 
 

@@ -55,6 +55,14 @@ def record_unread(tx: Tx, place: Place, reason: str) -> None:
         failure_history.put(tx, status, replace(failure_history.of(status), unread=[reason]))
 
 
+def end_observation(tx: Tx, place: Place) -> None:
+    """Drop the notes of a period that is over; a target that stays stopped has no result that would."""
+    status = patch_status_store.find(tx, *place)
+    if status is not None and (own := failure_history.of(status)).has_observations:
+        firm = [one for one in own.regressions if not one.symptom.is_weak]
+        failure_history.put(tx, status, replace(own, regressions=firm, unread=[]))
+
+
 def record_delays(tx: Tx, patch: StoredOrder) -> None:
     """Store that a target has had its one run without the security fixes that only doubtful evidence speaks against."""
     suspects, place = Suspects.of_team(tx, patch.team_id), status_update.place(tx, patch)

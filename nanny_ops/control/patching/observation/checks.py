@@ -91,6 +91,7 @@ def place(tx: Tx, due: Due, now: datetime) -> None:
         return
     if observation_period.current(status, now) is None:
         observation_period.put(tx, due.place, None)
+        regressions.end_observation(tx, due.place)
     elif due.agent is None:
         observation_period.put(tx, due.place, replace(due.period, due_at=now + RETRY_AFTER))
     else:

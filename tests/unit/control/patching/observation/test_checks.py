@@ -123,6 +123,14 @@ def test_a_failed_check_is_named_until_one_succeeds(sim: ObservedFleet) -> None:
     assert sim.shop.story is None
 
 
+def test_the_note_on_a_failed_check_ends_with_the_period(sim: ObservedFleet) -> None:
+    sim.found["shop"] = None
+    sim.wait(3)
+    sim.report("shop", status="stopped")
+    sim.wait(7 * 24)
+    assert sim.shop.story is None
+
+
 @pytest.mark.safeguard
 def test_a_regression_is_followed_only_by_orders_that_read(sim: ObservedFleet) -> None:
     sim.finds("shop", sim.symptom("shop", "libssl", signal="service"))
