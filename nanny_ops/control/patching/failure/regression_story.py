@@ -39,7 +39,10 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
 def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
     """Return lines on the open regressions of a target, ``but`` for one, and on what its last check could not read."""
     others = [one for one in own.regressions if one.symptom.is_open and not one.is_accepted and one is not but]
-    lines = [_in_brief(one) for one in others[:NAMED]]
+    # The errors in the log of a service that is known to fail add nothing.
+    failing = {one.symptom.service for one in own.regressions if one.symptom.is_open and not one.symptom.is_weak}
+    others = [one for one in others if not (one.symptom.is_weak and one.symptom.service in failing)]
+    lines = [_in_brief(one, but) for one in others[:NAMED]]
     if others[NAMED:]:
         lines.append(f"It has {counted(len(others) - NAMED, 'further symptom')}.")
     if own.unread:
@@ -52,12 +55,13 @@ def _what(known: KnownRegression) -> str:
     return f"{symptom.text or f'{symptom.subject} fails.'} {symptom.before}".strip()
 
 
-def _in_brief(known: KnownRegression) -> str:
+def _in_brief(known: KnownRegression, told: KnownRegression | None) -> str:
+    """Return one line, without what it shares with the regression that is ``told`` in full."""
     label = "Perhaps harmless" if known.symptom.is_weak else "Also"
     parts = [f"{label}, since {known.since:{_TIME}}: {_what(known)}"]
-    if known.likely:
+    if known.likely and (told is None or known.likely != told.likely):
         parts.append(f"It uses {held_versions.describe(known.likely)}.")
-    if known.symptom.quote:
+    if known.symptom.quote and (told is None or known.symptom.quote != told.symptom.quote):
         parts.append(f"Its log: {known.symptom.quote}")
     return " ".join(parts)
 

@@ -49,6 +49,14 @@ def test_further_guests_with_the_same_cause_share_one_later_mail(sim: ObservedFl
     assert [mail["data"]["detail"]["names"] for mail in sim.mails()] == [["shop"], ["blog", "wiki"]]
 
 
+def test_a_story_does_not_repeat_what_its_symptoms_share(sim: ObservedFleet) -> None:
+    found = sim.symptom("shop", "tool")
+    crash = replace(found, key="process", text="It crashes.", before="")
+    sim.sees("shop", found, crash, replace(found, key="error", is_weak=True))
+    (note,) = sim.shop.story.notes
+    assert note.endswith("It crashes.")
+
+
 def test_a_weak_symptom_is_only_shown(sim: ObservedFleet) -> None:
     sim.sees("shop", sim.symptom("shop", "tool", signal="error_line", is_weak=True))
     sim.order("blog")
