@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2086,SC2016,SC2013,SC2046
+# shellcheck shell=sh disable=SC2086,SC2016,SC2013,SC2046,SC2012
 # Print the packages that services and jobs use, also while they do not run. It reads files, and runs none of them.
 # A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user.
 # Arguments: a time, and then --all, or names of services and NAME=PATH for a program of a job. With dpkg, only the
