@@ -27,6 +27,7 @@ require "smarty3/Smarty.class.php";
 END
 echo opcache.enable=0 >/etc/php/8.2/fpm/conf.d/off.ini
 nginx_site 'location ~ \.php$ { include snippets/fastcgi-php.conf; fastcgi_pass unix:/run/php/php8.2-fpm.sock; }'
+echo 'root /usr/share;' >/etc/nginx/conf.d/shared.conf
 printf '#!/bin/sh\ncd /opt/export\nexec ./convert\n' | write /opt/export/run 755
 printf '#!/bin/sh\necho "{}" | nice jq . >/dev/null 2>&1\n' | write /opt/export/convert 755
 printf '#!/usr/bin/env python3\nimport os, yaml\n' | write /usr/local/bin/report 755
@@ -71,7 +72,7 @@ class RealWeek(Week):
         return replace(super().context(plan, **job), pace=pace)
 
     def install(self) -> list[dict[str, str]]:
-        self.guest.sh("dpkg --install /srv/new/*.deb")
+        self.guest.sh("dpkg --install /srv/new/*.deb; touch /usr/share")
         return [{"name": name, "version": "100"} for name in UPDATES]
 
 
@@ -103,6 +104,7 @@ def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: 
     found = week.firm()
     blamed = {subject: found[subject].suspects[0].name for subject in (REQUEST, JOB, CACHE)}
     assert blamed == {REQUEST: "smarty3", JOB: "jq", CACHE: "memcached"}
+    assert "jq" not in [one.name for one in found[REQUEST].suspects]
     assert {one.key for one in found.values()} <= set(recent.current)
     assert [one.name for one in found[CACHE].later_changes] == ["/etc/memcached.conf"]
     assert "turn=" not in str(week.period())

@@ -14,11 +14,12 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from nanny_ops.errors import ProgramMissing
-from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.interface.plan import Plan, RegressionPlan
 from nanny_ops.machine.interface.verbs import JobPhase, KeySignature, ScriptJob
 from nanny_ops.machine.jobs import job as jobs
 from nanny_ops.machine.launch import job_store
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.procedure.regressions.check import NO_RECORD
 from nanny_ops.machine.run import run_to_files
 from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.system.shebang import Interpreter
@@ -481,3 +482,11 @@ def test_the_agents_umask_does_not_reach_a_script(tmp_path, pct, vmid):
         os.umask(before)
     said = (tmp_path / "jobs" / f"sup-{tmp_path.name}" / "stderr").read_text()
     assert said.strip() == "0022"
+
+
+@pytest.mark.parametrize(("alone", "outcome"), [(True, "nothing_to_do"), (False, "script_failed")])
+def test_a_regression_check_replaces_the_script_or_follows_even_a_failed_one(tmp_path, pct, alone, outcome):
+    check = RegressionPlan(alone=alone, is_allowed=True)
+    result = supervise(tmp_path, pct, "echo '[]'; exit 100", dry_run=True, regression_check=check)
+    assert result.outcome == outcome
+    assert result.report.regression_check.unread == [NO_RECORD]

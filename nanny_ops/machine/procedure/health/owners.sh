@@ -23,8 +23,9 @@ configuration() { # unit
     [ -n "$stem" ] || return 0
     files=$(find "/etc/$stem/" "/etc/${stem}2/" "/etc/$stem.conf" "/etc/default/$stem" "/etc/conf.d/$stem" "/etc/${1%%[:.]*}/" ! -type d | head -n 1000)
     read_files=$(echo "$files" | grep -v -- -available/)
+    # Apache's configuration names /usr/share, of which nearly each package is an owner.
     { echo "$read_files"; [ -z "$read_files" ] || sed 's/[#;].*//' $read_files | grep -oE '/(usr|opt|srv|etc|var/www)/[A-Za-z0-9_./+-]+'; } |
-        sed 's|/$||' | sort -u | head -n 1000 | changed
+        sed 's|/$||' | grep -vE '^/usr/([^/]+|share/doc)$' | sort -u | head -n 1000 | changed
 }
 # The packages whose scripts start, stop or reload a service.
 scripts() { # unit

@@ -1,13 +1,16 @@
 """The regression check over a week of patches; ``tests/machines/test_regression_check.py`` has a real guest."""
 
+import json
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.diagnosis.sources.recent_patches import OBSERVED
 from nanny_ops.machine.interface.plan import Plan, RegressionPlan
-from nanny_ops.machine.investigation import patch_reading
+from nanny_ops.machine.investigation import patch_reading, profile_reading
+from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.logs import reading
@@ -15,9 +18,12 @@ from nanny_ops.machine.procedure.health.logs.counts import Counts, Events
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.regressions import check, states, symptom
 from nanny_ops.machine.run import ProcessResult
+from nanny_ops.machine.targets.scope_exec import ScopeExec
 from nanny_ops.machine.trust import regression_check
 from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED, Regression
+from nanny_ops.protocol.text import clock
 from tests.unit.machine.procedure.regressions.week import Week
 from tests.unit.machine.procedure.stage import UNIT, ended
 
@@ -248,3 +254,19 @@ def test_a_quote_has_no_address_of_a_client_and_no_query_string() -> None:
     quote = "12:30:45 Pool::get failed for 203.0.113.9, 2001:db8::7, anna@example.test at /a?name=x on 127.0.0.1"
     found = symptom.bounded(Regression(key="", signal="", subject="", quote=quote))
     assert found.quote == "12:30:45 Pool::get failed for ..., ..., ... at /a?... on 127.0.0.1"
+
+
+@pytest.mark.parametrize("may_read_logs", [True, False])
+def test_the_command_profile_enters_the_guest_only_if_the_policy_allows_all_commands(
+    guest: Guest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, may_read_logs: bool
+) -> None:
+    def pct(argv: list[str], **_options: object) -> ProcessResult:
+        return guest.play.target.command(argv[argv.index("sh") :], 0)
+
+    monkeypatch.setattr(clock, "now", guest.play.now)
+    guest.state = "failed"
+    target, store = ScopeExec(Scope(type="container", vmid=guest.play.node.vmid), "", pct), ProfileStore(tmp_path)
+    assert profile_reading.answer("kept", target, store).output.endswith(f"\n{OBSERVED}\n")
+    answer = json.loads(profile_reading.answer("patches", target, store, may_read_logs=may_read_logs).output)
+    assert [patch["id"] for patch in answer["patches"]] == ["job-1"]
+    assert bool(answer["regressions"]) is may_read_logs
