@@ -151,7 +151,12 @@ SHARDS = (
         repeats=("tests/integration/downgrades/",),
         images=("debian-11-demo",),
     ),
-    Shard("regressions", files=_tests("machines", "regression_check"), images=("regressions",), processes=1),
+    Shard(
+        "regressions",
+        files=(*_tests("machines", "regression_check"), "tests/unit/machine/procedure/health/test_log_reading.py"),
+        images=("regressions",),
+        processes=1,
+    ),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
 _REPEATS = [(place, shard) for shard in SHARDS for place in shard.repeats]

@@ -19,14 +19,15 @@ function owner_of(path,    i, stem, at, best, name) {
     }
     return name
 }
-# Of a large file: its end, and six pieces at growing distances from it, which reach both the last hours and the days before.
+function is_syslog(path) { return path ~ /\/var\/log\/(syslog|messages|secure|maillog|cron|(auth|mail|daemon|cron|kern|user)\.[a-z]+)$/ || owner_of(path) ~ /syslog/ }
+# Of a large file: its end, and up to six pieces at growing distances from it, which reach both the last hours and the days before.
 # BusyBox may be built without powers, so the factor is found by trying.
 function pieces(blocks, share,    last, size, step, distance, i, at, free, text) {
     last = int(share / 2) + 1; size = int(share / 12) + 1; distance = blocks
     for (step = 1; last * step * step * step * step * step * step < blocks; ) step += 0.01
     for (i = 0; i < 6; i++) {
         at = int(blocks - distance); distance /= step
-        if (at >= free && at + size <= blocks - last) { text = text at ":" size " "; free = at + size }
+        if ((share > 30 || i % 3 == 0) && at >= free && at + size <= blocks - last) { text = text at ":" size " "; free = at + size }
     }
     at = blocks - last
     return text at ":" last
@@ -38,6 +39,7 @@ $1 == "file" && !seen[path = rest(3)]++ {
     family = family_of(path)
     if (path ~ /\t/ || family ~ /\/(journal|apt|installer|unattended-upgrades|sysstat|atop|audit|tasks|nanny-[a-z]*)\/[^\/]*$/) next
     if (family ~ /\/((dpkg|apk|dnf[.a-z]*|alternatives|bootstrap|fontconfig|fail2ban|cloud-init.*|tc|ddl_recovery|[0-9]+)\.log|(last|fail|tally|aria_)log|[bw]tmp.*|dmesg|debug|.*-bin)$|\.(journal~?|db|index|zip)$/) next
+    if (is_syslog(family) && (syslog == "none" || (syslog == "main" && family !~ /\/(syslog|auth.log)$/))) next
     if (!copies[family]++ && ++families > 60) is_left[family] = 1
     if (family in is_left) { if (families == 61) print "left"; next }
     if (copies[family] > 8 || (copies[family] > 2 && files > 100)) { is_partial[family] = 1; next }
@@ -52,7 +54,7 @@ END {
     }
     for (n = 1; n <= files; n++) {
         name = substr(names[n], length(root) + 1); share = level * weights[n]; owner = owner_of(names[n]); path = paths[n]
-        form = name ~ /^\/var\/log\/(syslog|messages|secure|maillog|cron|(auth|mail|daemon|cron|kern|user)\.[a-z]+)$/ || owner ~ /syslog/ ? "syslog" : "file"
+        form = is_syslog(names[n]) ? "syslog" : "file"
         old = path in old_size && old_size[path] <= sizes[n] ? old_size[path] : "-"
         is_large = wanted[n] > share
         plan = is_large && path !~ /\.(gz|xz|bz2|zst)$/ ? pieces(wanted[n], share) : "0:" share

@@ -40,7 +40,10 @@ read_journal() { # messages or results, the field with the unit, from, until
         [ -n "$matches" ] || break
     done 3>&1
 }
+# Also sets "syslog" to those of its files that add anything: all, main or none.
 system_log() {
+    syslog=all
+    [ ! -f "$root/var/log/syslog" ] || syslog=main
     if [ -d "$root/run/systemd/system" ]; then
         for name in $(systemctl list-timers --all --full --no-legend | awk '{ print $NF }'); do say timer "$name"; done
         say journal
@@ -49,6 +52,7 @@ system_log() {
             read_journal messages _SYSTEMD_UNIT "$oldest" "$began"
             read_journal results UNIT "$since" $((now + 300))
             read_journal messages _SYSTEMD_UNIT "$since" $((now + 300))
+            [ -z "$(timeout 10 journalctl -q -r -n 1 --until "@$((began - 3 * 86400))")" ] || syslog=none
             return
         fi
     else
@@ -96,11 +100,12 @@ read_piece() { # file, first block, blocks
         *.gz) unpack=gzip ;; *.xz) unpack=xz ;; *.bz2) unpack=bzip2 ;; *.zst) unpack=zstd ;;
         *) dd if="$1" bs=4096 skip="$2" count="$3"; return ;;
     esac
-    $unpack -dc <"$1" | head -c $(($3 * 4096)) | grep -a '' || [ "$(wc -c <"$1")" -le 64 ]
+    # A sound file that is cut short ends with an error too, but then the row is cut off with it.
+    { $unpack -dc <"$1" || say unread failed "${1#"$root"}"; } | head -c $(($3 * 4096))
 }
 read_files() {
     { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" "$old_sizes"; list_files | sort -k 2,2nr; } |
-        awk -v budget=$BLOCKS -v root="$root" "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
+        awk -v budget=$BLOCKS -v root="$root" -v syslog=$syslog "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
         if [ "$form" = left ]; then say unread many ''; continue; fi
         say "$form" "$owner" "$name" "$written" "$old"
         [ "$is_partial" = 0 ] || case $owner in container:*) say partial "$owner" ;; *) say partial "$name" ;; esac
