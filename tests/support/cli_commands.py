@@ -16,7 +16,7 @@ _READING = """
 """
 _OTHER = """
     abort accept accept-key add approve archive ask backup bundle cancel change check confirm continue deny disable down
-    enable end-left-behind endorse exclude halt import include
+    downgrade enable end-left-behind endorse exclude halt import include
     investigate join key keygen leave login logout make mcp move mute now
     password pause prune recovery-codes refresh release remove rename reopen reset restore resume retire retry
     revoke rollback run serve sign skip skip-ring start test undo unmute up update upgrade

@@ -4,11 +4,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 from fastapi import Body, Response
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import kind as downgrade_kind
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, DowngradeRun
@@ -25,6 +27,7 @@ EXAMPLES: dict[str, Any] = {
 }
 Sent = Annotated[Request, Body(openapi_examples=EXAMPLES)]
 PLAN_RESPONSES: dict[int | str, dict[str, Any]] = {
+    403: {"description": "The role does not allow it"},
     404: {"description": "No such agent"},
     409: {"description": "The guest is gone, or a template"},
 }
@@ -42,9 +45,13 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 
 @router.post("/plan", responses=PLAN_RESPONSES)
 async def plan_downgrade(body: Sent, person: AsPerson, control: Control) -> DowngradePlan:
-    """List the recent updates of a target, and say what a request would do. Nothing is changed."""
-    now = control.clock()
-    return await control.database.read(lambda tx: downgrade_plan.show(tx, person, body, control.settings, now))
+    """List the recent updates of a target, and say what a request would do; needs the role operator."""
+
+    def read(tx: Tx) -> DowngradePlan:
+        order_service.get_agent(tx, person, body.agent_id)
+        return downgrade_plan.show(tx, person, body, control.settings, control.clock())
+
+    return await control.database.read(read)
 
 
 @router.post("", status_code=201, responses=CREATE_RESPONSES)

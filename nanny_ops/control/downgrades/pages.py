@@ -11,6 +11,7 @@ from nanny_ops.control.console.page import AsVisit, Visit, make_router, parse
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import api as downgrade_api
 from nanny_ops.control.downgrades import kind as downgrade_kind
+from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.fleet.store import proxmox_store, selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.orders import order_service
@@ -37,7 +38,9 @@ async def show_recent_updates(visit: AsVisit, guest_id: str, choice: Annotated[C
     """List the updates, or say what the downgrade of the chosen one would do."""
     try:
         guest, request = await _request(visit, guest_id, choice)
-        plan = await downgrade_api.plan_downgrade(request, visit.person, visit.control)
+        plan = await visit.control.database.read(
+            lambda tx: downgrade_plan.show(tx, visit.person, request, visit.control.settings, visit.now)
+        )
     except Conflict as error:
         return visit.redirect(f"/console/guests/{guest_id}", error.message)
     return visit.render("guest_downgrade.html", guest=guest, plan=plan, choice=choice)

@@ -63,7 +63,7 @@ WRITES = {
     "/enrollment|/join$|/agents/.*/(revoke|confirm)|^/api/auth$|^/device": ENROLLERS,
     "/tokens$": PEOPLE,
     "^/api/agent/|^/console/chat|{thread_id}|{job_id}": OWNER,
-    "^/api/(tools|messages|auth/ticket|downgrades/plan)|^/mcp": READERS,
+    "^/api/(tools|messages|auth/ticket)|^/mcp": READERS,
     "^/api/threads": READERS - {"token:read"},
     "": PATCHERS,
 }

@@ -267,7 +267,8 @@ def test_names_are_looked_up_in_fields_that_the_lists_have(
 
 def test_near_misses_name_the_command_that_was_meant(run: Run) -> None:
     assert "'nanny-ops snapshot rollback 102'" in run("rollback 102").stderr
-    assert "'nanny-ops patch downgrade GUEST'" in run("patch rollback 102").stderr
+    with pytest.raises(NotFound, match="'nanny-ops patch downgrade GUEST'"):
+        run("patch rollback 102")
     assert "'nanny-ops updates'" in " ".join(run("update").output.split())
 
 
