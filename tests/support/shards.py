@@ -147,9 +147,9 @@ SHARDS = (
     Shard("automation", files=_tests("e2e", "automation"), processes=1),
     Shard(
         "downgrades",
-        files=("tests/integration/downgrades/",),
+        files=("tests/integration/downgrades/", *_tests("e2e", "downgrade")),
         repeats=("tests/integration/downgrades/",),
-        images=("debian-11-demo",),
+        images=("debian-11-demo", "downgrades"),
     ),
     Shard(
         "regressions",

@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+from benchmarks._downgrades.guest import downgrade_image
 from benchmarks._verdicts.scenario import FOLDER, load
 from benchmarks._verdicts.server_image import server_image, wordpress_image
 from nanny_ops.errors import NannyError
@@ -41,6 +42,7 @@ IMAGES: dict[str, Callable[[Path], Path]] = {
     "wordpress": wordpress_image,
     "servers": server_image,
     "regressions": regression_image,
+    "downgrades": downgrade_image,
     "docker": docker_image,
     "compose": current_compose,
     "managers": manager_image,
