@@ -1,6 +1,6 @@
 """The CPU time with which a regression check reads the logs of a guest. Needs root.
 
-A Debian machine gets the recorded logs of 18 services, repeated over a week, and a journal with their lines. The
+A Debian machine gets the recorded logs of many servers, repeated over a week, and a journal with their lines. The
 figure is that of the reader with all its programs, as the median of three readings.
 """
 
