@@ -1,4 +1,4 @@
-"""Good mornings: how often a guest works after one scheduled night, and lacks only a harmful update.
+"""How often a harmful update is mended in the night, or named with its package by the next evening.
 
 The set ``upgrades`` measures how many guests reach Debian 13 if their admin follows what the product prints.
 Needs root and the packages in requirements/debian-machines.txt.

@@ -1,4 +1,4 @@
-"""The figures of the trials: good mornings first, then each set by itself."""
+"""The figures of the trials: those of all harmful and all healthy updates first, then each set by itself."""
 
 import math
 import statistics
@@ -43,12 +43,33 @@ def _spread(name: str, values: list[float], unit: str, budget: int | None = None
     return [median, Figure(f"{name}, most", max(values), unit)]
 
 
+def _headline(name: str, trials: list[Trial]) -> list[Figure]:
+    """Return how many harmful updates the admin is told of in time, and how many cost at most one command."""
+    told = [trial.result == "good morning" or trial.is_named for trial in trials]
+    work = [trial.result == "good morning" or trial.is_taken_back for trial in trials]
+    unaided = [trial.is_taken_back and trial.admin_names_package for trial in trials]
+    told_goal, work_goal = math.ceil(len(trials) * 3 / 4), math.ceil(len(trials) * 19 / 20)
+    return [
+        _count(f"{name}: mended in the night, or named by the next evening", told, told_goal, at_least=True),
+        _count(f"{name}: work after at most one command", work, work_goal, at_least=True),
+        _count(f"{name}: the admin had to name the package", unaided),
+    ]
+
+
+def _false_mails(trials: list[Trial]) -> list[Figure]:
+    days = sum(trial.days for trial in trials)
+    if not days:
+        return []
+    mails = sum(trial.mails_by_day for trial in trials)
+    return [Figure("healthy: false mails", mails, f"in {days} days", days // 100)]
+
+
 def _harmful(trials: list[Trial]) -> list[Figure]:
     if not trials:
         return []
-    goal = math.ceil(len(trials) * 9 / 10)
     return [
-        _count("harmful: good mornings", [trial.result == "good morning" for trial in trials], goal, at_least=True),
+        *_headline("harmful", trials),
+        _count("harmful: good mornings", [trial.result == "good morning" for trial in trials]),
         _count("harmful: works, but lacks updates", [trial.result == "lacks updates" for trial in trials]),
         _count("harmful: broken, and flagged", [trial.result == "broken" and trial.flagged for trial in trials]),
         _count("harmful: broken, in silence", [trial.result == "broken" and not trial.flagged for trial in trials]),
@@ -68,12 +89,13 @@ def _healthy(trials: list[Trial]) -> list[Figure]:
         _count("healthy: left without updates", [bool(trial.lacking) for trial in trials], 0),
         _count("healthy: ever rolled back", [trial.rollbacks > 0 for trial in trials], len(trials) // 20),
         _count("healthy: flagged", [trial.flagged for trial in trials]),
+        *_false_mails(trials),
         *_spread("healthy: night", [trial.seconds / 60 for trial in trials], "min"),
     ]
 
 
 def _of_set(name: str, trials: list[Trial]) -> list[Figure]:
-    result = []
+    result = _headline(name, trials) if trials and name == "drawn" else []
     for label, harmful in (("harmful", True), ("healthy", False)):
         if good := [trial.result == "good morning" for trial in trials if trial.scenario.harmful == harmful]:
             result.append(_count(f"{name}, {label}: good mornings", good))

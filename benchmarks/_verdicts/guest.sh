@@ -12,6 +12,10 @@ ready() { works; }
 just_before() { :; }
 by_hand() { :; }
 later() { :; }
+before_first_day() { :; }
+clients() { for _ in 1 2 3 4 5; do works || true; done; }
+chores() { :; }
+has_data() { :; }
 
 # --- Making packages. A version starts with the files and scripts of the one before it. ---
 
@@ -110,6 +114,7 @@ within() {
 
 booted() { [[ $(systemctl is-system-running || true) =~ ^(running|degraded)$ ]]; }
 fails() { ! works; }
+run_timers() { systemctl list-timers --no-legend | awk '{ print $NF }' | xargs -r systemctl start; }
 publish() {
     local deb sum
     rm -r $TREES

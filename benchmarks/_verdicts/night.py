@@ -1,8 +1,7 @@
 """One night of the README's schedule, and what a user and apt find in the guest the next morning."""
 
-import json
 import time
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 from benchmarks._verdicts.trial import Guest, NotPlayedError, Result, Trial
 
@@ -23,11 +22,15 @@ def with_night(guest: Guest, trial: Trial) -> Result:
 def play_night(guest: Guest, trial: Trial, *selection: str) -> None:
     """Add the schedule, run it to its end, and note what the product says of the guest. Raises NotPlayedError."""
     guest.site.await_report(guest.vmid)
-    day = f"{datetime.now(UTC) + timedelta(days=3):%a}".lower()  # its own window must not open meanwhile
-    options = (*selection, "--recheck", str(trial.recheck_minutes), *guest.scenario.options)
-    _type(guest, "schedule", "add", SCHEDULE, day, "02:00", *options)
     guest.must("just_before")
-    rollout = json.loads(_type(guest, "schedule", "run", SCHEDULE, "--json"))["last_run"]["rollout_id"]
+    # Its window opens at once. After "schedule run" the recheck would not wait, and would leave a lone guest out.
+    start = f"{datetime.now(UTC):%a %H:%M}".lower().split()
+    options = (*selection, "--time-zone", "UTC", "--recheck", str(trial.recheck_minutes), *guest.scenario.options)
+    guest.command("schedule", "add", SCHEDULE, *start, *options)
+    run = guest.site.get(f"/api/schedules/{SCHEDULE}").json()["last_run"]
+    if not run or not run["rollout_id"]:
+        raise NotPlayedError(f"the schedule has not begun: {run}")
+    rollout = run["rollout_id"]
     began = time.monotonic()
     while not _has_ended(guest, rollout):
         if time.monotonic() > began + NIGHT:
@@ -66,13 +69,6 @@ def _works(guest: Guest, *, has_harm: bool) -> bool:
     if not guest.does(serves):
         return False
     return not (has_harm and guest.does(f"within {scenario.settle} fails"))
-
-
-def _type(guest: Guest, *words: str) -> str:
-    done = guest.site.command(*words)
-    if not guest.record(f"nanny-ops {' '.join(words)}", done):
-        raise NotPlayedError(f"'nanny-ops {' '.join(words)}' failed: {done.stderr[-300:]!r}")
-    return done.stdout
 
 
 def _has_ended(guest: Guest, rollout: str) -> bool:

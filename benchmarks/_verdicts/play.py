@@ -9,7 +9,7 @@ import httpx
 
 from benchmarks._verdicts import recordings
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
-from benchmarks._verdicts.night import with_night
+from benchmarks._verdicts.next_days import with_days
 from benchmarks._verdicts.scenario import UPGRADE_SETS, Scenario
 from benchmarks._verdicts.site import site
 from benchmarks._verdicts.sweep import with_compared_profiles
@@ -63,7 +63,7 @@ def _with_product(guest: Guest, trial: Trial, image: Path, terms: Terms) -> Resu
         return with_killed_agent(guest, trial)
     if scenario.second_ring:
         return with_second_ring(guest, trial, image)
-    return with_night(guest, trial)
+    return with_days(guest, trial)
 
 
 def _check_label(guest: Guest) -> Result:

@@ -8,7 +8,7 @@ from typing import Literal, cast, get_args
 
 from benchmarks._verdicts.openrc_image import openrc_image
 from benchmarks._verdicts.self_hosted_image import self_hosted_image
-from benchmarks._verdicts.server_image import GROUPS, server_image, wordpress_image
+from benchmarks._verdicts.server_image import GROUPS, package_image, server_image, wordpress_image
 from benchmarks._verdicts.upgrade_image import upgrade_image
 from nanny_ops.lab.guests.docker_image import docker_image
 from nanny_ops.lab.guests.docker_variant import DEBIAN, VARIANTS, Variant, current_compose
@@ -16,12 +16,17 @@ from nanny_ops.lab.guests.service_image import service_image
 
 FOLDER = Path(__file__).parent
 #: The sets whose guests run Debian's server packages, and get Debian's updates.
-SERVER_SETS = ("real", "real-unseen", "sweep")
+SERVER_SETS = ("real", "real-unseen", "sweep", "busy")
 #: The sets whose guests are upgraded from Debian 12 to 13.
 UPGRADE_SETS = ("upgrades", "upgrades-unseen")
 #: The sets whose guests run one real application in /opt.
 SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
+#: For the sets whose guests have clients and jobs by day: the days that are played before the night.
+DAYS_BEFORE = {"drawn": 1, "busy": 3}
+#: The healthy guests of "real" that the set "busy" plays again.
+BUSY = ("database-server", "directory-server", "file-server", "mail-server", "name-server", "tls-site", "wordpress")
 SETS = (
+    "drawn",
     "known",
     "held-out",
     "unseen",
@@ -72,11 +77,12 @@ class Scenario:
     #: The set "applications" plays its files with each variant of Docker; a guest may run files of projects/.
     docker: Variant = DEBIAN
     projects: tuple[str, ...] = ()
-    #: Of an upgrade: the guest's packages, and those that its admin installs on Debian 13.
+    #: In "drawn" and of an upgrade: the guest's packages. Then those that its admin installs on Debian 13.
     packages: tuple[str, ...] = ()
     later: tuple[str, ...] = ()
     #: In "untidy" and the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
     guest: str = ""
+    is_busy: bool = False
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
@@ -90,6 +96,8 @@ class Scenario:
             return self_hosted_image(cache)
         if self.set == "openrc":
             return openrc_image(cache)
+        if self.set == "drawn":
+            return _drawn_image(cache)
         if self.wordpress:
             return wordpress_image(cache)
         if self.set in SERVER_SETS:
@@ -104,10 +112,14 @@ class Scenario:
             files.append(FOLDER / "docker.sh")
         if self.set == "openrc":
             files.append(FOLDER / "openrc.sh")
-        if self.set in (*SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
+        if self.set in ("drawn", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
             files.append(FOLDER / "servers.sh")
         if self.set in UPGRADE_SETS:
             files.append(FOLDER / "upgrades.sh")
+        if self.set == "drawn":
+            files.append(FOLDER / "drawn.sh")
+        if self.is_busy:
+            files.append(FOLDER / "busy.sh")
         variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
         if self.guest:
             shared = FOLDER / f"{self.set.removesuffix('-unseen')}.sh"
@@ -150,6 +162,8 @@ class Scenario:
     def name(self) -> str:
         if self.has_docker:
             return f"{self.file.stem}@{self.docker}"
+        if self.is_busy:
+            return f"busy-{self.file.stem}"
         return f"sweep-{self.group}-{self.debian}" if self.group else self.file.stem
 
     @property
@@ -163,7 +177,15 @@ class Scenario:
 
     @property
     def set(self) -> str:
-        return self.file.parent.name
+        return "busy" if self.is_busy else self.file.parent.name
+
+
+def _drawn_image(cache: Path) -> Path:
+    """Return the one image of the set "drawn", which has the packages of all its scenarios."""
+    packages = {"cron", "curl", "logrotate", "procps"}
+    for file in (FOLDER / "drawn").glob("*.sh"):
+        packages.update(load(file).packages)
+    return package_image(cache, "mornings", SUITES[12], ("--no-install-recommends", *sorted(packages)))
 
 
 def load(file: Path) -> Scenario:
@@ -199,5 +221,6 @@ def load_all() -> list[Scenario]:
     scenarios = [load(file) for name in SETS if name != "sweep" for file in sorted((FOLDER / name).glob("*.sh"))]
     with_docker = [one for one in scenarios if one.has_docker]
     scenarios += [replace(one, docker=other) for other in VARIANTS.values() if other != DEBIAN for one in with_docker]
+    scenarios += [replace(one, is_busy=True) for one in scenarios if one.name in BUSY]
     sweep = load(FOLDER / "sweep/packages.sh")
     return scenarios + [replace(sweep, group=group, debian=debian) for debian in SUITES for group in GROUPS]

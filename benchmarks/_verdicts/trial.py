@@ -51,6 +51,16 @@ class Trial:
     compared: int = 0
     #: In an upgrade: the steps that the admin has taken.
     steps: list[str] = field(default_factory=list)
+    #: The days that were played after the night, and the guest's story after the last of them.
+    days: int = 0
+    story: dict[str, Any] = field(default_factory=dict)
+    #: All mails, and the number of those that came on these days.
+    mails: list[str] = field(default_factory=list)
+    mails_by_day: int = 0
+    #: Whether a broken guest works after one command, with its data and its other updates; and whether no mail had
+    #: offered that command.
+    is_taken_back: bool = False
+    admin_names_package: bool = False
 
     def save(self, logs: Path) -> None:
         folder = logs / self.scenario.name
@@ -58,6 +68,7 @@ class Trial:
         facts = {name: value for name, value in vars(self).items() if name != "scenario"}
         (folder / "trial.json").write_text(json.dumps(facts, indent=2))
         (folder / "report.txt").write_text(self.morning_report)
+        (folder / "mails.txt").write_text("\n\n".join(self.mails))
 
     @property
     def reports(self) -> list[dict[str, Any]]:
@@ -95,7 +106,20 @@ class Trial:
 
     @property
     def right(self) -> bool:
-        return self.result in ("good morning", "upgraded", "confirmed") and not self.misread
+        if self.misread or (self.mails_by_day and not self.scenario.harmful):
+            return False
+        return self.result in ("good morning", "upgraded", "confirmed") or self.is_named
+
+    @property
+    def is_named(self) -> bool:
+        """Return whether the guest is broken, and a mail has given the guilty package as the cause.
+
+        Only the first sentence of the cause counts: the next ones list all that the service uses.
+        """
+        cause = self.story.get("cause", "").partition(". ")[0]
+        if self.result != "broken" or self.scenario.guilty not in cause.replace(",", " ").rstrip(".").split():
+            return False
+        return any(cause in " ".join(mail.split()) for mail in self.mails)
 
     @property
     def names_guilty(self) -> bool:
@@ -155,9 +179,18 @@ class Guest:
         innocents = ["add_innocents"] if self.scenario.harmful else []
         self.must(f"within {READY} booted", "setup", *innocents, "publish", f"within {READY} ready")
 
+    def script(self, call: str) -> str:
+        return f"address={ADDRESS}\n{self.scenario.source}\n{call} </dev/null\n"
+
+    def command(self, *words: str) -> str:
+        """Run ``nanny-ops`` as the admin, and return its output. Raises NotPlayedError."""
+        done = self.site.command(*words)
+        if not self.record(f"nanny-ops {' '.join(words)}", done):
+            raise NotPlayedError(f"'nanny-ops {' '.join(words)}' failed: {done.stderr[-300:]!r}")
+        return done.stdout
+
     def _call(self, call: str) -> "subprocess.CompletedProcess[str]":
-        source = f"address={ADDRESS}\n{self.scenario.source}"
-        done = self.site.run("pct", "exec", str(self.vmid), "--", "bash", "-s", stdin=f"{source}\n{call} </dev/null\n")
+        done = self.site.run("pct", "exec", str(self.vmid), "--", "bash", "-s", stdin=self.script(call))
         self.record(call.partition("\n")[0], done)
         return done
 

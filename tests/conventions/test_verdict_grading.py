@@ -64,13 +64,33 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
         Trial(healthy, "good morning", rollbacks=1, **told("ok", "")),
     ]
     found = {figure.name: (figure.value, figure.unit, figure.within) for figure in figures(trials)}
-    assert found["harmful: good mornings"] == (1, "of 3", False)
+    assert found["harmful: mended in the night, or named by the next evening"] == (1, "of 3", False)
     for name in ("broken, and flagged", "first suspect is guilty", "decisive line is quoted"):
         assert found[f"harmful: {name}"] == (1, "of 3", None)
     assert found["healthy: ever rolled back"] == (1, "of 1", False)
     assert found["healthy: left without updates"] == (0, "of 1", True)
     assert found["not played"] == (1, "of 5", False)
     assert "known, healthy: good mornings" not in found
+
+
+@pytest.mark.parametrize(
+    ("cause", "mail", "is_named"),
+    [
+        ("The likely update is app 1.1.", "The likely update is\napp 1.1.", True),
+        ("The likely update is app 1.1.", "2 updates: app, zlib1g", False),
+        ("The likely update is app-docs 1.1.", "The likely update is app-docs 1.1.", False),
+        ("It is likely zlib1g 2. It also uses app 1.1.", "It is likely zlib1g 2. It also uses app 1.1.", False),
+    ],
+)
+def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mail: str, is_named: bool) -> None:
+    assert Trial(HARMFUL, "broken", story={"cause": cause}, mails=[mail]).is_named is is_named
+
+
+def test_a_mail_on_a_healthy_day_is_false() -> None:
+    healthy = Scenario(file=Path("held-out/b.sh"), harmful=False)
+    trial = Trial(healthy, "good morning", answer={"outcome": "ok"}, days=100, mails_by_day=2)
+    (found,) = [figure for figure in figures([trial]) if figure.name == "healthy: false mails"]
+    assert (found.value, found.within, trial.right) == (2, False, False)
 
 
 def test_the_trials_of_several_runs_add_up_and_the_last_of_a_scenario_counts(tmp_path: Path) -> None:
