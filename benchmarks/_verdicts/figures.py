@@ -51,6 +51,7 @@ def _headline(name: str, trials: list[Trial]) -> list[Figure]:
     told_goal, work_goal = math.ceil(len(trials) * 3 / 4), math.ceil(len(trials) * 19 / 20)
     return [
         _count(f"{name}: mended in the night, or named by the next evening", told, told_goal, at_least=True),
+        _count(f"{name}: named in the story, without a mail", [trial.is_only_shown for trial in trials]),
         _count(f"{name}: work after at most one command", work, work_goal, at_least=True),
         _count(f"{name}: the admin had to name the package", unaided),
     ]

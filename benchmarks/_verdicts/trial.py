@@ -122,6 +122,13 @@ class Trial:
         return any(cause in " ".join(mail.split()) for mail in self.mails)
 
     @property
+    def is_only_shown(self) -> bool:
+        """Return whether the guest is broken, and only a note of its story names the guilty package."""
+        if self.result != "broken" or self.is_named:
+            return False
+        return self.scenario.guilty in " ".join(self.story.get("notes", ())).split()
+
+    @property
     def names_guilty(self) -> bool:
         first = [report["suspects"][0]["name"] for report in self.reports if report["suspects"]]
         return first[:1] == [self.scenario.guilty]
