@@ -1,5 +1,6 @@
 """What a message says of a fleet event: a title with what has happened, lines for people, and a page."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import tzinfo
@@ -107,6 +108,8 @@ OMITTED = frozenset(
     }
     | {"cause", "rule", "task", "node", "planned", "verdict", "verdict_counts", "about_name", "release", "downgrade"}
 )
+#: Divides a next step, so that each command has a line of its own.
+_BEFORE_CHOICE = re.compile(r"(?<=\.) (?=(?:If|To) )")
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 #: The pages of objects, by the first part of their names.
 _PAGES = {
@@ -366,7 +369,7 @@ def _undone(record: Record) -> Text:
 def _regression(record: Record, zone: tzinfo | None) -> Text:
     detail = msgspec.convert(record["detail"], news.Detail)
     first, *others = detail.names
-    lines = detail.story.lines()
+    lines = [*detail.story.facts(), *_BEFORE_CHOICE.split(detail.story.next_step)]
     title = f"{first} has a regression"
     if others:
         title = f"{first} and {counted(detail.count - 1, 'other')} have a regression"

@@ -22,7 +22,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     symptom = first.symptom
     return Story(
         order_id=symptom.patch_id,
-        summary=f"Its patch had passed the health check, but something fails since {first.since:{_TIME}}.",
+        summary=f"Its patch passed the health check, but it has had a fault since {first.since:{_TIME}}.",
         symptom=_what(first),
         log_line=symptom.quote,
         log_source=symptom.service or symptom.subject,
@@ -30,7 +30,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
         notes=notes(own, but=first),
         outlook=" ".join(_outlook(first)),
         next_step=(
-            f"After a repair, 'nanny-ops patch {named} --dry-run' checks it again. "
+            f"If you repair it by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
             f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
         ),
     )
@@ -103,4 +103,4 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
     if known.held_once:
         versions = held_versions.describe(known.held_once)
         yield f"Guests and hosts that lack {versions} leave it for one run only, as it may be a security fix."
-    yield "Nothing is undone unless you order it, and its other updates go on."
+    yield "Nothing is undone unless you order it, and it still gets its other updates."

@@ -187,14 +187,15 @@ def _explanations(events: Events, new_errors: Sequence[Events]) -> list[str]:
 def _sentences(before: Counts, events: Events) -> tuple[str, str]:
     counts, subject = events.counts, events.subject
     service = events.owner or f"the program behind {events.log}"
-    times, share = counted(counts.bad, "time"), f"{counts.bad} of {counts.good + counts.bad}"
+    times, total = "once" if counts.bad == 1 else f"{counts.bad} times", counts.good + counts.bad
+    share = f"{counts.bad} of {total}"
     status = f", last with status {events.quote[-3:]}" if "/" in subject else ""
     job = f"The job {subject}"
     if subject.startswith("cron:"):
         job = f"The cron job{subject.removeprefix('cron:')}"
     failed = "has failed" if counts.certain else "has printed output, as a failing job does,"
     texts: dict[Signal, str] = {
-        "job": f"{job} {failed} in {counts.bad} of {counted(counts.good + counts.bad, 'run')}.",
+        "job": f"{job} {failed} in {_share(counts.bad, total, 'run')} since the patch.",
         "process": f"A process of {service} has crashed {times}.",
         "request": f"{share} {'requests ' if status else ''}{subject} at {service} have failed{status}.",
         "work": f'The log of {service} has {counted(counts.bad, "new error")} in place of "{subject}".',
@@ -202,4 +203,11 @@ def _sentences(before: Counts, events: Events) -> tuple[str, str]:
     }
     if events.signal in ("process", "error_line"):
         return texts[events.signal], f"Before the patch, its logs had {before.bad or 'none'}."
-    return texts[events.signal], f"Before the patch, {before.good} of {before.good + before.bad} had succeeded."
+    successes = _share(before.good, before.good + before.bad, "logged run" if events.signal == "job" else "request")
+    return texts[events.signal], f"Before the patch, {successes} had succeeded."
+
+
+def _share(part: int, total: int, noun: str) -> str:
+    if part != total:
+        return f"{part} of {counted(total, noun)}"
+    return {1: f"the only {noun}", 2: f"both {noun}s"}.get(total, f"all {total} {noun}s")

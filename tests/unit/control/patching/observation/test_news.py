@@ -16,6 +16,7 @@ def test_the_mail_has_the_whole_story(sim: ObservedFleet) -> None:
     assert mail["title"] == "shop has a regression, likely from tool"
     parts = [found.text, found.before, LOG_LINE, "is tool 2", "uses: libssl 2", "/etc/export.conf", "lack tool 2"]
     assert [part for part in parts if part not in mail["body"]] == []
+    assert max(line.count("'nanny-ops ") for line in mail["body"].splitlines()) == 1
 
 
 def test_a_symptom_that_comes_and_goes_or_spreads_is_mailed_once(sim: ObservedFleet) -> None:

@@ -68,7 +68,9 @@ def test_only_failures_beyond_the_usual_are_a_symptom(signal: Signal, before: st
 
 def test_the_first_run_after_a_later_patch_is_enough() -> None:
     (found,) = symptoms.symptoms(Reading(since=events("job", "++!"), time=100), later_patches=[2])
-    assert (found.state, found.since, found.before_text) == ("fails", 3, "Before the patch, 2 of 2 had succeeded.")
+    assert (found.state, found.since) == ("fails", 3)
+    assert found.text == "The job app has failed in the only run since the patch."
+    assert found.before_text == "Before the patch, both logged runs had succeeded."
 
 
 def test_a_crash_ends_after_two_quiet_days() -> None:
