@@ -1,5 +1,7 @@
 """``./run demo``: a schedule rolls two guests back, and installs all but the two guilty updates.
 
+A third update fails only in use, and is downgraded.
+
 Everything it starts and writes is gone when it ends, also after Ctrl-C; ``keeper.py`` sees to that.
 """
 
@@ -16,7 +18,7 @@ from pathlib import Path
 from typing import NoReturn, get_args
 
 from nanny_ops.errors import NannyError
-from nanny_ops.lab.demo import demo_compose, demo_cve, demo_guests, demo_maintenance, demo_night, demo_tour, narration
+from nanny_ops.lab.demo import demo_compose, demo_cve, demo_guests, demo_maintenance, demo_monday, demo_night, demo_tour, narration
 from nanny_ops.lab.demo.narration import say
 from nanny_ops.lab.demo.stage import EMAIL, PROGRAMS, Stage, cluster, control_plane
 from nanny_ops.lab.guests import lxc
@@ -27,7 +29,7 @@ from nanny_ops.protocol.token import Scope
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Run the demo; the exit code is 1 if its night has not ended as it should."""
+    """Run the demo; the exit code is 1 if its story has not ended as it should."""
     parser = argparse.ArgumentParser(prog="./run demo", description="See a schedule roll a guest back.")
     parser.add_argument("--once", action="store_true", help="End after the result.")
     parser.add_argument("--port", type=int, default=8000, help="Port of the control plane; the next free one if taken.")
@@ -48,13 +50,14 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 @contextlib.contextmanager
 def after_the_night(home: Path, port: int) -> Iterator[tuple[Stage, Lab]]:
-    """Start everything and tell the story; yield while all of it still runs. Raises NannyError."""
+    """Start everything and play the night; yield while all of it still runs. Raises NannyError."""
     with demo_compose.registry() as address, control_plane(home, port, demo_compose.settings(address)) as stage:
         _print_login(stage)
         demo_cve.import_feeds(stage)
         lab = demo_guests.make_lab(home)
         _print_cast(lab)
         with cluster(stage, lab):
+            demo_monday.prepare(lab)
             demo_night.prepare(stage, lab, address)
             demo_night.play(stage, lab)
             yield stage, lab
@@ -64,6 +67,7 @@ def _run(home: Path, *, once: bool, port: int) -> None:
     with contextlib.ExitStack() as running:
         with narration.on_screen():
             stage, lab = running.enter_context(after_the_night(home, port))
+            demo_monday.play(stage, lab)
             if once:
                 return
             demo_tour.prepare(stage, lab)

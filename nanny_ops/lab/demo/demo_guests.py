@@ -12,7 +12,7 @@ from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.release import NEWEST
 from nanny_ops.machine.run import run
 
-#: web1 has the notes, db1 has the shop, and mail1 is patched; these three are real where that is possible.
+#: web1 has the notes, db1 has the shop, and mail1 the address book; these three are real where that is possible.
 WEB, DB, MAIL = 101, 102, 103
 #: cache1 has the Compose project, and is left for the user. The two other guests are virtual machines.
 CACHE = 104
@@ -28,12 +28,13 @@ def pct_of(lab: Lab, vmid: int) -> Path:
     return next(node.bin_dir / "pct" for node in lab.nodes if node.name == lab.cluster.guests[vmid].node)
 
 
-def run_in(lab: Lab, vmid: int, script: str) -> None:
-    """Run a shell script in a container. Raises MachineError."""
+def run_in(lab: Lab, vmid: int, script: str) -> str:
+    """Run a shell script in a container, and return its output. Raises MachineError."""
     shell = ["env", "-u", "TMPDIR", "sh", "-ec", script]  # pct passes this machine's variables on
     done = run([str(pct_of(lab, vmid)), "exec", str(vmid), "--", *shell], timeout=TIMEOUT)
     if done.exit_code != 0:
-        raise MachineError(f"Container {vmid} cannot be prepared: {done.stderr.decode(errors='replace')}")
+        raise MachineError(f"A script has failed in container {vmid}: {done.stderr.decode(errors='replace')}")
+    return done.stdout.decode(errors="replace")
 
 
 def install(lab: Lab, vmid: int, installed: Deb, *offered: Deb) -> None:

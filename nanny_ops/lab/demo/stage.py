@@ -171,6 +171,7 @@ def _add_containers(lab: Lab) -> None:
     lab.add_containers("lxc.net.0.flags = up")
     for vmid in lab.real_vmids():
         list_base_system(lab.guest(vmid).rootfs)
+        (lab.guest(vmid).rootfs / "var/log/syslog").touch()  # their init starts no logger, and no job that would log
 
 
 def _grant_privileges(lab: Lab) -> None:

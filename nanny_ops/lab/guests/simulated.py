@@ -28,7 +28,7 @@ TOOLS = (
     "awk basename bash cat chmod chown cmp comm cp cut date dash dirname echo env false find flock getent grep head "
     "hostname id ln ls mawk md5sum mkdir mkfifo mktemp mv nohup nproc od pgrep pkill ps printf pwd readlink rm rmdir "
     "sed seq setsid sh sha256sum sha512sum sleep sort stat tail tar tee test timeout touch tr true uname uniq wc "
-    "tty which whoami xargs"
+    "dd du sync tty which whoami xargs"
 )
 _ABSOLUTE = re.compile(rf"(?<![\w./-])/({'|'.join(OWN)})(?=[/\s;:,\"')&|<>]|$)")
 _PROC = re.compile(r"(?<![\w./-])/proc(?=[/\s\"]|$)")
@@ -102,6 +102,7 @@ class SimulatedGuest:
         (self.rootfs / "etc/os-release").write_text(OS_RELEASE)
         (self.rootfs / "etc/passwd").write_text("root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n")
         (self.rootfs / "etc/group").write_text("root:x:0:\nnogroup:x:65534:\n")
+        (self.rootfs / "var/log/syslog").touch()
         self.write_packages(packages)
         self._fill_bin(stand_ins)
         self._give_to_nobody()
@@ -112,6 +113,7 @@ class SimulatedGuest:
         The shipped scripts then read its files alone, and a health check asks no server of this host.
         """
         files = {"proc/net/tcp": "", "proc/sys/kernel/random/boot_id": f"{uuid.uuid4()}\n"}
+        files["proc/sys/kernel/random/uuid"] = f"{uuid.uuid4()}\n"
         files["run/systemd/container"] = "simulated\n"  # so that this host's kernel is not reported as its own
         for pid, program in {1: "init", **processes}.items():
             files[f"proc/{pid}/stat"] = f"{pid} ({program}) S{' 0' * 49}\n"
@@ -136,6 +138,9 @@ class SimulatedGuest:
         """Replace the table of packages."""
         rows = (f"{p.name}\t{p.installed}\t{p.candidate}\t{'security' if p.security else '-'}\n" for p in packages)
         self.table.write_text("".join(rows))
+        if self.is_sealed:  # a patch saves only packages that have a list of files
+            for package in packages:
+                (self.rootfs / f"var/lib/dpkg/info/{package.name}.list").touch()
 
     def packages(self) -> list[Package]:
         """Return the current table of packages."""
@@ -247,7 +252,9 @@ class SimulatedGuest:
         if self.is_sealed:
             return _SEALED_PATH.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
         argument = _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
-        return _PROC.sub(f"{self.rootfs}/proc", argument) if self._has_proc else argument
+        if self._has_proc:
+            return _PROC.sub(f"{self.rootfs}/proc", argument)
+        return argument.replace("$root/var/log", f"{self.rootfs}/var/log")  # or a check would count this host's errors
 
     @property
     def _has_proc(self) -> bool:

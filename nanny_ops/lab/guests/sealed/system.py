@@ -26,14 +26,16 @@ _FILES = {
     "proc/self/uid_map": "0 0 4294967295\n",
     "proc/sys/net/ipv4/ip_local_port_range": "32768\t60999\n",
     "proc/vmstat": "pswpin 0\npswpout 0\npgmajfault 0\n",
+    "var/lib/dpkg/status": "",
 }
 
 
 def seal(guest: SimulatedGuest) -> None:
     """Give a simulated guest a system of its own, so that it answers nothing with this host's."""
-    for folder in ("proc/1/fd", "proc/self/fd", "var/lib/dpkg/updates"):
+    for folder in ("proc/1/fd", "proc/self/fd", "var/lib/dpkg/info", "var/lib/dpkg/updates"):
         (guest.rootfs / folder).mkdir(parents=True, exist_ok=True)
     write_files(guest, {**_FILES, SEALED: str(time.time() - UPTIME)})
+    guest.write_packages(guest.packages())
     installed_at = time.time() - 90 * 86_400  # a diagnosis suspects the settings that have changed lately
     for path in (guest.rootfs / "etc").iterdir():
         os.utime(path, (installed_at, installed_at), follow_symlinks=False)

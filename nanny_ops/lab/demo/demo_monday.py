@@ -1,0 +1,65 @@
+"""The story's second part: an update that has passed the night fails in use, and a downgrade takes it back."""
+
+import time
+
+from nanny_ops.errors import MachineError
+from nanny_ops.lab.demo import demo_contacts, demo_guests
+from nanny_ops.lab.demo.demo_guests import MAIL
+from nanny_ops.lab.demo.narration import say
+from nanny_ops.lab.demo.stage import Stage
+from nanny_ops.lab.lab import Lab
+
+#: The contacts that are added before the night and after it; an export follows each.
+BEFORE, SINCE = ["Ada", "Ben", "Cem"], ["Dora", "Emil", "Fay"]
+#: Seconds. A log has whole seconds, and requests in those of a patch or a check do not count.
+AFTER_A_CHECK = 2
+
+
+def prepare(lab: Lab) -> None:
+    """Install the address book and use it, so that its log shows what has worked. Raises MachineError."""
+    demo_contacts.install(lab)
+    _use(lab, BEFORE)
+
+
+def play(stage: Stage, lab: Lab) -> None:
+    """Let the fault show, and take the suspected update back. Raises MachineError if that is not the story."""
+    patched = _packages(lab)
+    if _use(lab, SINCE) is not None:
+        raise MachineError("The export on mail1 should fail since its patch.")
+    say(f"\nMonday: users add {', '.join(SINCE)} to the address book on mail1, and its export fails.")
+    say("Each guest is checked for a week after its patch; a dry run makes that check now.")
+    stage.run("patch mail1 --dry-run")
+    stage.show("patch mail1 --dry-run") #DEV
+    stage.show("guest show mail1") #DEV
+    stage.show("status") #DEV
+    stage.show("patch downgrade mail1")
+    stage.show(f"patch downgrade mail1 {_suspect(stage, lab)} --yes")
+    time.sleep(AFTER_A_CHECK)
+    contacts = demo_contacts.export(lab)
+    if contacts != BEFORE + SINCE:
+        raise MachineError(f"The export on mail1 should have all contacts after the downgrade, not {contacts}.")
+    if _packages(lab) != patched | {demo_contacts.NAME: demo_contacts.OLD.version}:
+        raise MachineError(f"The downgrade should have changed only {demo_contacts.NAME}.")
+    stage.check_for_updates({"vmids": [MAIL]})  # sees that export, and ends the regression
+    say(f"\nThe export works again, with Monday's data: {', '.join(contacts)}. All other updates stay.")
+
+
+def _use(lab: Lab, contacts: list[str]) -> list[str] | None:
+    """Add contacts, and return the last export."""
+    exported = None
+    for contact in contacts:
+        demo_contacts.add(lab, contact)
+        exported = demo_contacts.export(lab)
+    return exported
+
+
+def _packages(lab: Lab) -> dict[str, str]:
+    return dict(line.split("\t") for line in demo_guests.run_in(lab, MAIL, "dpkg-query -W").splitlines())
+
+
+def _suspect(stage: Stage, lab: Lab) -> str:
+    (agent,) = (one for one in stage.items("/api/agents") if one["hostname"] == lab.cluster.guests[MAIL].node)
+    for update in stage.post("/api/downgrades/plan", {"agent_id": agent["agent_id"], "vmid": MAIL})["updates"]:
+        if update["is_suspect"]:
+            return str(update["source"])
+    raise MachineError("The regression check of mail1 should have named an update.")
