@@ -1,4 +1,4 @@
-"""How long a newcomer waits for the report of ``./run demo``, after its set-up."""
+"""How long a newcomer waits for the story of ``./run demo``, after its set-up."""
 
 import argparse
 import itertools
@@ -28,8 +28,10 @@ def measure(python: list[str]) -> list[Figure]:
     if demo.returncode:
         sys.exit(f"The demo has failed:\n{''.join(lines)}")
     silence = max(later - earlier for earlier, later in itertools.pairwise([*times, time.monotonic()]))
+    reported = next(at for at, line in zip(times[1:], lines, strict=True) if line.startswith("PATCHED"))
     return [
-        Figure("until the report", times[-1] - times[0], "s", REPORT_BUDGET),
+        Figure("until the report", reported - times[0], "s", REPORT_BUDGET),
+        Figure("the regression and its downgrade", times[-1] - reported, "s"),
         Figure("longest silence", silence, "s", SILENCE_BUDGET),
         Figure("CPU time", os.times().children_user + os.times().children_system, "s"),
     ]

@@ -212,7 +212,7 @@ def _of_update(update: RecentUpdate, now: datetime, *, allow_vendor: bool) -> Re
             return Refusal("not_saved", reason, _by_hand(package.name))
     for package in update.packages:
         if package.is_vendor_release and not allow_vendor:
-            reason = f"{package.name} {package.version} is a vendor's release, which may have migrated its data."
+            reason = f"{package.name} {package.version} counts as a vendor's release, and may have migrated its data."
             instead = f"If its maker supports going back to {package.old_version}, add --allow-vendor (allow_vendor)."
             return Refusal("vendor", reason, instead)
     return None

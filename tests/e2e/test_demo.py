@@ -57,8 +57,8 @@ KEPT = {
     "ask-rollback": "ask 'Why was db1 rolled back?'",
     "patch-dry-run": "patch 101 --dry-run",
 }
-#: Two screens of 40 lines: the login, the night, the report with two rollbacks, and what to try.
-MAX_LINES = 80
+#: Two screens of 50 lines: the login, the night, the report with two rollbacks, the downgrade, and what to try.
+MAX_LINES = 100
 
 
 @dataclass(frozen=True)
@@ -164,6 +164,10 @@ def assert_the_story(shown: str) -> None:
     assert "now shows the application's setup page" in words, shown
     assert "Watches are shortened" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
+    assert "3 of 3 requests GET /export at demo-contacts have failed" in words, shown
+    assert "The likely update is demo-contacts 1.4-2." in words, shown  # and not the application beside it
+    assert "Downgraded demo-contacts to 1.4-1." in words, shown
+    assert "with Monday's data: Ada, Ben, Cem, Dora, Emil, Fay." in words, shown
 
 
 def the_story_has_two_screens_with_the_login_first(demo: Demo) -> None:
@@ -304,6 +308,7 @@ def test_without_root_the_demo_tells_the_same_story_and_takes_the_commands_of_th
     (diagnosis,) = (shown for line, shown in readme.items() if line.startswith("investigate"))
     assert "demo-indexer (PID 4242) is spinning" in diagnosis
     assert "Leads" not in diagnosis, diagnosis
+    assert "regression" not in terminal.output("status")  # none is open, and no check was incomplete
     assert "demo-fonts" in terminal.output("patch log web1")
     assert "rolled back" in terminal.output("snapshot rollback web1 --yes")
     assert "pve-manager" in terminal.output("patch pve1 --dry-run")

@@ -27,7 +27,7 @@ def summary(progress: Progress, result: str) -> str:
             f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1]
         )
         lines = [f"Downgraded {older}.", result, "A downgraded update is held back until there is a newer version."]
-    elif not progress.has_changed:
+    elif not progress.has_changed and "Nothing was changed" not in result:  # a node's refusal says so itself
         lines.append("No package was changed.")
     if progress.cleared:
         lines.append(f"Not the cause, and installed again: {join_names(progress.cleared)}.")

@@ -18,7 +18,16 @@ from pathlib import Path
 from typing import NoReturn, get_args
 
 from nanny_ops.errors import NannyError
-from nanny_ops.lab.demo import demo_compose, demo_cve, demo_guests, demo_maintenance, demo_monday, demo_night, demo_tour, narration
+from nanny_ops.lab.demo import (
+    demo_compose,
+    demo_cve,
+    demo_guests,
+    demo_maintenance,
+    demo_monday,
+    demo_night,
+    demo_tour,
+    narration,
+)
 from nanny_ops.lab.demo.narration import say
 from nanny_ops.lab.demo.stage import EMAIL, PROGRAMS, Stage, cluster, control_plane
 from nanny_ops.lab.guests import lxc

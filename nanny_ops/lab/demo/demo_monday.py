@@ -1,6 +1,9 @@
 """The story's second part: an update that has passed the night fails in use, and a downgrade takes it back."""
 
+import textwrap
 import time
+
+import msgspec
 
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.demo import demo_contacts, demo_guests
@@ -8,11 +11,14 @@ from nanny_ops.lab.demo.demo_guests import MAIL
 from nanny_ops.lab.demo.narration import say
 from nanny_ops.lab.demo.stage import Stage
 from nanny_ops.lab.lab import Lab
+from nanny_ops.protocol.condition import Story
 
 #: The contacts that are added before the night and after it; an export follows each.
 BEFORE, SINCE = ["Ada", "Ben", "Cem"], ["Dora", "Emil", "Fay"]
 #: Seconds. A log has whole seconds, and requests in those of a patch or a check do not count.
 AFTER_A_CHECK = 2
+#: Characters of a line, as in the report.
+WIDTH = 100
 
 
 def prepare(lab: Lab) -> None:
@@ -24,16 +30,17 @@ def prepare(lab: Lab) -> None:
 def play(stage: Stage, lab: Lab) -> None:
     """Let the fault show, and take the suspected update back. Raises MachineError if that is not the story."""
     patched = _packages(lab)
+    time.sleep(AFTER_A_CHECK)
     if _use(lab, SINCE) is not None:
         raise MachineError("The export on mail1 should fail since its patch.")
     say(f"\nMonday: users add {', '.join(SINCE)} to the address book on mail1, and its export fails.")
     say("Each guest is checked for a week after its patch; a dry run makes that check now.")
     stage.run("patch mail1 --dry-run")
-    stage.show("patch mail1 --dry-run") #DEV
-    stage.show("guest show mail1") #DEV
-    stage.show("status") #DEV
-    stage.show("patch downgrade mail1")
-    stage.show(f"patch downgrade mail1 {_suspect(stage, lab)} --yes")
+    story = _story(stage)
+    say("'nanny-ops status' now says what fails, and offers the next command:")
+    for line in (story.symptom, story.cause):
+        say(textwrap.fill(line, WIDTH, initial_indent="  ", subsequent_indent="  "))
+    stage.show(f"{story.way_back.removeprefix('nanny-ops ')} --yes")
     time.sleep(AFTER_A_CHECK)
     contacts = demo_contacts.export(lab)
     if contacts != BEFORE + SINCE:
@@ -57,9 +64,9 @@ def _packages(lab: Lab) -> dict[str, str]:
     return dict(line.split("\t") for line in demo_guests.run_in(lab, MAIL, "dpkg-query -W").splitlines())
 
 
-def _suspect(stage: Stage, lab: Lab) -> str:
-    (agent,) = (one for one in stage.items("/api/agents") if one["hostname"] == lab.cluster.guests[MAIL].node)
-    for update in stage.post("/api/downgrades/plan", {"agent_id": agent["agent_id"], "vmid": MAIL})["updates"]:
-        if update["is_suspect"]:
-            return str(update["source"])
-    raise MachineError("The regression check of mail1 should have named an update.")
+def _story(stage: Stage) -> Story:
+    (guest,) = (one for one in stage.items("/api/proxmox/guests") if one["vmid"] == MAIL)
+    story = msgspec.convert(guest["story"] or {}, Story)
+    if not story.way_back:
+        raise MachineError(f"The regression check of mail1 should have offered a downgrade. {story.cause}")
+    return story

@@ -120,7 +120,7 @@ def _of_suspect(update: RecentUpdate, named: str, now: datetime) -> Offer:
         return Offer(f"To take the update back and keep all data, run '{line}'.{fix}", line)
     if refusal.code == "vendor":
         line = command(named, update.source, "--allow-vendor")
-        risk = f"The update of {update.source} is a vendor's release, which may have migrated its data."
+        risk = f"The update of {update.source} counts as a vendor's release, and may have migrated its data."
         return Offer(f"{risk} If its maker supports going back, run '{line}'.", line)
     if refusal.code in {"kernel", "certificates"}:
         return Offer(refusal.text)

@@ -10,6 +10,10 @@ from nanny_ops.protocol.updater import UPDATER, UPDATER_RAN, as_package, is_appl
 #: The reasons that tie a package to an error, and those that tie it only to a service.
 _OF_ERROR = (INSTALLATION, "named")
 _OF_SERVICE = ("unit", "configuration")
+#: Services that answer with the pages of other programs.
+_WEB_SERVER = re.compile(
+    r"nginx|openresty|apache|httpd|caddy|traefik|haproxy|envoy|varnish|tomcat|jetty|php|wsgi|unicorn|uvicorn|fcgi|puma"
+)
 
 
 def of_job(facts: JobFacts) -> list[Suspect]:
@@ -36,6 +40,11 @@ def ranked(
     strong = (*_OF_ERROR, *_OF_SERVICE) if is_service_down else _OF_ERROR
     better = [one for one in others if one.why in strong]
     return list(dict.fromkeys([*own, *better, *leads, *others, *applications]))
+
+
+def serve_only_themselves(units: Sequence[str]) -> bool:
+    """Return whether a failed request of these services can only be their own, and not that of an application."""
+    return bool(units) and not any(_WEB_SERVER.search(unit) for unit in units)
 
 
 def after_failure(facts: JobFacts) -> list[Suspect]:

@@ -153,7 +153,7 @@ def _suspects(
         owners, used = target_query.run_queries(target, queries)
         named += suspects.rank_by_use(owners.output.splitlines(), uses.read(used), packages, trail.clue)
     applications = [one for patch in reversed(patches) for one in patch.applications]
-    is_down = symptom.regression.signal not in _OF_THE_WEB
+    is_down = symptom.regression.signal not in _OF_THE_WEB or updater_suspects.serve_only_themselves(trail.units)
     return updater_suspects.ranked(applications, named, trail.units, is_service_down=is_down)
 
 

@@ -179,3 +179,11 @@ def test_a_blocked_update_has_the_steps_and_the_link_in_its_reason(code: int) ->
     result = judged(OLD, OLD, f"{ADVISORY} ✖️ Update blocked by a breaking change.", code).result
     assert result.why == "refused"
     assert result.reason.endswith(WARNING)
+
+
+@pytest.mark.parametrize(
+    ("units", "expected"),
+    [(["radicale.service"], True), (["wiki.service", "nginx.service"], False), (["php8.2-fpm"], False), ([], False)],
+)
+def test_only_a_web_server_answers_for_other_applications(units: list[str], expected: bool) -> None:
+    assert updater_suspects.serve_only_themselves(units) == expected
