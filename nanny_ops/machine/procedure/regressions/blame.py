@@ -153,8 +153,12 @@ def _suspects(
         owners, used = target_query.run_queries(target, queries)
         named += suspects.rank_by_use(owners.output.splitlines(), uses.read(used), packages, trail.clue)
     applications = [one for patch in reversed(patches) for one in patch.applications]
-    is_down = symptom.regression.signal not in _OF_THE_WEB or updater_suspects.serve_only_themselves(trail.units)
-    return updater_suspects.ranked(applications, named, trail.units, is_service_down=is_down)
+    is_alone = updater_suspects.serve_only_themselves(trail.units)
+    is_down = is_alone or symptom.regression.signal not in _OF_THE_WEB
+    ranked = updater_suspects.ranked(applications, named, trail.units, is_service_down=is_down)
+    if is_alone and ranked and ranked[0].why == "unit":  # a package's service is not known to use an application
+        return [replace(one, why="neighbour") if one in applications else one for one in ranked]
+    return ranked
 
 
 def _to_updates(named: Sequence[Suspect], patches: Sequence[ObservedPatch], worked_at: float) -> list[SuspectedUpdate]:
