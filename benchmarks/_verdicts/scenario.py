@@ -83,6 +83,8 @@ class Scenario:
     #: In "untidy" and the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
     guest: str = ""
     is_busy: bool = False
+    #: In "drawn": the packages of the guilty source, which are one update.
+    update: tuple[str, ...] = ()
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
@@ -103,6 +105,10 @@ class Scenario:
         if self.set in SERVER_SETS:
             return server_image(cache, SUITES[self.debian])
         return service_image(cache, large=self.large)
+
+    def is_named_in(self, text: str) -> bool:
+        """Return whether a text names a package of the harmful update."""
+        return any(word.rstrip(".,") in (self.guilty, *self.update) for word in text.split())
 
     @property
     def source(self) -> str:
@@ -199,6 +205,7 @@ def load(file: Path) -> Scenario:
         raise ValueError(f"{file} has unknown labels: {', '.join(sorted(unknown))}")
     if ("harmful" in flags) == ("healthy" in flags) or ("harmful" in flags) != ("guilty" in values):
         raise ValueError(f"{file} needs the line 'labels healthy' or 'labels harmful guilty=PACKAGE'")
+    update = re.search(r"^UPDATE=('.*?'|\S+)", file.read_text(), re.MULTILINE)
     return Scenario(
         file=file,
         harmful="harmful" in flags,
@@ -212,6 +219,7 @@ def load(file: Path) -> Scenario:
         packages=tuple(values.get("packages", "").split()),
         later=tuple(values.get("later", "").split()),
         guest=values.get("guest", ""),
+        update=tuple(update[1].strip("'").split()) if update else (),
         **options,
     )
 

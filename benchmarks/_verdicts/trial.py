@@ -112,21 +112,21 @@ class Trial:
 
     @property
     def is_named(self) -> bool:
-        """Return whether the guest is broken, and a mail has given the guilty package as the cause.
+        """Return whether the guest is broken, and a mail has given the harmful update as the cause.
 
         Only the first sentence of the cause counts: the next ones list all that the service uses.
         """
         cause = self.story.get("cause", "").partition(". ")[0]
-        if self.result != "broken" or self.scenario.guilty not in cause.replace(",", " ").rstrip(".").split():
+        if self.result != "broken" or not self.scenario.is_named_in(cause):
             return False
         return any(cause in " ".join(mail.split()) for mail in self.mails)
 
     @property
     def is_only_shown(self) -> bool:
-        """Return whether the guest is broken, and only a note of its story names the guilty package."""
+        """Return whether the guest is broken, and only a note of its story names the harmful update."""
         if self.result != "broken" or self.is_named:
             return False
-        return self.scenario.guilty in " ".join(self.story.get("notes", ())).split()
+        return self.scenario.is_named_in(" ".join(self.story.get("notes", ())))
 
     @property
     def names_guilty(self) -> bool:
