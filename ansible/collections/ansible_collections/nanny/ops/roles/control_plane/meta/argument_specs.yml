@@ -82,8 +82,7 @@ argument_specs:
             type: int
           survey_hours:
             description: >-
-              Hours between scheduled dry runs that find pending updates of a host or guest; 0 disables
-              them.
+              Hours between the dry runs that find pending updates; 0 disables them and regression checks.
             type: int
           application_checks:
             description: >-
