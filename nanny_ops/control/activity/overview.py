@@ -95,6 +95,7 @@ class Overview:
     due_soon: set[str]
     #: By the name of a machine, what its last regression check could not read.
     unread: dict[str, str]
+    weak_symptoms: list[str]
 
     @property
     def broken(self) -> list[State]:
@@ -149,6 +150,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         halts=halts,
         unpatched=unpatched,
         unread=story.unread(tx, person.teams),
+        weak_symptoms=story.weak_symptoms(tx, person.teams),
         due_soon=set() if is_halted else _due_soon(tx, schedules, history, now) - unpatched,
     )
 

@@ -1,4 +1,4 @@
-"""What a report says of regression checks: which targets get them, and where the last one could not read."""
+"""What a report says of regression checks: which targets get them, weak symptoms, and what could not be read."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -26,6 +26,14 @@ def _observed(target: ReportTarget) -> ReportTarget:
     facts = target.facts | {"observed": []}
     facts = {kind: facts[kind] for kind in notes.SENTENCES if kind in facts}
     return replace(target, facts=facts, notes=notes.sentences(facts))
+
+
+def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
+    """Yield an item for each of the first few targets with a weak symptom."""
+    lines = story.weak_symptoms(tx, [team_id])
+    yield from (ReportItem(name=f"Perhaps harmless, on {line}") for line in lines[: notes.NAMED])
+    if others := lines[notes.NAMED :]:
+        yield ReportItem(name=f"'nanny-ops status' has the new errors of {len(others):,} more")
 
 
 def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:

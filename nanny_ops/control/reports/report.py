@@ -184,6 +184,7 @@ def _gather(
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
+            *observed.weak_symptoms(tx, subject.team_id),
             *observed.unread(tx, subject.team_id),
             *images.unchecked(status.get((item.target, item.name)) for item in targets),
             *applications.left(status.get((item.target, item.name)) for item in without_updaters),

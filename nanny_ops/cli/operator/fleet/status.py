@@ -68,6 +68,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "unprotected": _unprotected(found.unprotected_schedules),
         "to repair": first_of(found.to_repair, NAMED),
         "handled": "; ".join(item.title for item in found.handled),
+        "new errors": "\n".join(found.weak_symptoms),
         "held back": first_of([f"{name} ({first_of(on, NAMED)})" for name, on in found.held.items()], NAMED),
         "last 12 weeks": found.history,
     }

@@ -28,7 +28,7 @@ from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
-from nanny_ops.protocol.logic import careful, plan_words
+from nanny_ops.protocol.logic import careful, plan_words, weak_symptom
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.rollout import MAX_TARGETS, SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
@@ -324,6 +324,9 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
             patch_result.show_ending(_ending(_label(targets, one), one, order))
             if one.condition and one.condition.state == "regressed":
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
+            elif order and order.report and order.report.regression_check:
+                line = weak_symptom.line(order.report.regression_check.regressions, shlex.quote(one.name))
+                print_lines([f"Perhaps harmless: {line}"] if line else [], err=True)
     elif len(targets) == 1:
         show_one(rows[0], as_json=True)
     else:

@@ -30,6 +30,8 @@ class KnownRegression:
     is_accepted: bool = False
     #: When it was announced, or another symptom of its cause.
     announced_at: datetime | None = None
+    #: The time of the last downgrade after which it has failed again; an announcement before that does not count.
+    downgraded_at: datetime | None = None
 
     @property
     def needs_attention(self) -> bool:
@@ -70,12 +72,15 @@ class KnownRegression:
         return [version for version in self.likely if version not in self.released]
 
     @property
-    def held_once(self) -> list[Version]:
-        """Return those of them that each target leaves for one run only: security fixes, on doubtful evidence."""
+    def is_doubtful(self) -> bool:
+        """Return whether its evidence is too little to keep a security fix back for more than one run."""
         is_guess = len({number for _, number in self.likely}) > 1
-        if self.symptom.strangers_can_cause or self.symptom.later_changes or is_guess:
-            return [version for version in self.held if version not in self.ordinary]
-        return []
+        return self.symptom.strangers_can_cause or bool(self.symptom.later_changes) or is_guess
+
+    @property
+    def held_once(self) -> list[Version]:
+        """Return the held versions that each target leaves for one run only: security fixes, on doubtful evidence."""
+        return [version for version in self.held if version not in self.ordinary] if self.is_doubtful else []
 
     def shares_cause(self, other: "KnownRegression") -> bool:
         """Return whether two regressions have a likely suspect in common, or have none and are of one service."""
@@ -94,7 +99,8 @@ def sharing_announcements(found: Sequence[KnownRegression]) -> list[KnownRegress
     announced = [one for one in found if one.announced_at]
     shared = []
     for one in found:
-        times = (other.announced_at for other in announced if one.needs_attention and one.shares_cause(other))
+        current = [other for other in announced if one.downgraded_at in (None, other.downgraded_at)]
+        times = (other.announced_at for other in current if one.needs_attention and one.shares_cause(other))
         shared.append(replace(one, announced_at=one.announced_at or next(times, None)))
     return shared
 

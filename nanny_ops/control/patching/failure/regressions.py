@@ -1,5 +1,6 @@
 """The regressions in the failure history of a target. Only a regression check opens or ends one, and never a patch."""
 
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime
 
@@ -9,12 +10,14 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.logic.waiting_updates import waiting_for
+from nanny_ops.protocol.patch_report import RemainingPackage
 from nanny_ops.protocol.regression import MAX_ENTRIES, OBSERVATION_PERIOD, Regression, RegressionCheck
 
 #: Sentences on unread parts that are kept.
@@ -36,7 +39,7 @@ def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) ->
     for symptom in {one.key: one for one in check.regressions}.values():
         earlier = known.pop(symptom.key, None)
         if earlier is not None or symptom.is_open:
-            new = _followed(earlier, symptom, now)
+            new = _after_downgrade(tx, order, _followed(earlier, symptom, now))
             found.append(replace(new, ordinary=_ordinary(tx, order, new)))
     if check.patch_ids or not check.unread:
         found += [replace(one, is_out_of_sight=True) for one in known.values() if not one.symptom.is_weak]
@@ -63,12 +66,14 @@ def end_observation(tx: Tx, place: Place) -> None:
         failure_history.put(tx, status, replace(own, regressions=firm, unread=[]))
 
 
-def record_delays(tx: Tx, patch: StoredOrder) -> None:
+def record_delays(tx: Tx, patch: StoredOrder, remaining: Sequence[RemainingPackage]) -> None:
     """Store that a target has had its one run without the security fixes that only doubtful evidence speaks against."""
     suspects, place = Suspects.of_team(tx, patch.team_id), status_update.place(tx, patch)
-    if suspects.held_once:
+    if suspects.doubtful:
         left = [*suspects.packages(place), *suspects.applications(place), *suspects.images(place)]
-        names = {name for name, _ in suspects.held_once.intersection(left)} & failure_history.pending_names(tx, patch)
+        names = {name for name, _ in suspects.held_once.intersection(left)}
+        names |= _needed_by_fixes(suspects.doubtful.intersection(left), remaining)
+        names &= failure_history.pending_names(tx, patch)
         own = failure_history.at(tx, place)
         _put(tx, patch, own, replace(own, delayed=sorted({*own.delayed, *names})))
 
@@ -103,6 +108,30 @@ def _followed(earlier: KnownRegression | None, symptom: Regression, now: datetim
     if not earlier.symptom.is_open and not new.shares_cause(earlier):
         return new  # another update has brought it back
     return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
+
+
+def _after_downgrade(tx: Tx, check: StoredOrder, known: KnownRegression) -> KnownRegression:
+    """Make a symptom news again at its first failure after a downgrade, since the admin takes it to be over."""
+    done = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).downgraded
+    if not done or done[-1].at <= (known.downgraded_at or known.found_at):
+        return known
+    if not downgrade_offer.has_failed_since(known.symptom, done[-1].at):
+        return known
+    parent = order_store.find(tx, check.parent_id) if check.parent_id else None
+    is_in_result = parent is not None and parent.kind == "downgrade"
+    return replace(known, downgraded_at=done[-1].at, announced_at=known.announced_at if is_in_result else None)
+
+
+def _needed_by_fixes(held: Collection[Version], remaining: Sequence[RemainingPackage]) -> set[str]:
+    """Return the held packages for which a security fix, or an unrated update, was kept back."""
+    names = {name for name, _ in held}
+    fixes = waiting_for(names, remaining) & {one.name for one in remaining if one.security is not False}
+    needed: set[str] = set()
+    for number in {number for _, number in held}:
+        source = {name for name, other in held if other == number}
+        if fixes - waiting_for(names - source, remaining):
+            needed |= source
+    return needed
 
 
 def _ordinary(tx: Tx, check: StoredOrder, known: KnownRegression) -> list[Version]:

@@ -25,7 +25,7 @@ from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Condition, Story
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import target_key, weak_symptom
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.search import HeldVersion
 from nanny_ops.protocol.text.clock import EPOCH
@@ -47,6 +47,8 @@ class TargetStory:
     failed_at: datetime = EPOCH
     #: What its last regression check could not read.
     unread: str = ""
+    #: A line on its weak symptoms, such as new kinds of errors in a log.
+    weak_symptom: str = ""
 
 
 #: A target of which no failure is known.
@@ -83,6 +85,11 @@ def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
 def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
     """Return why a regression cannot be ruled out, by the name of each target whose last check was incomplete."""
     return {one.name: one.unread for one in by_id(tx, teams).values() if one.unread}
+
+
+def weak_symptoms(tx: Tx, teams: Collection[str]) -> list[str]:
+    """Return a line for each target that has a weak symptom and no regression."""
+    return sorted(f"{one.name}: {one.weak_symptom}" for one in by_id(tx, teams).values() if one.weak_symptom)
 
 
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
@@ -147,7 +154,12 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
         failed_at = own.lost_at if own.loss and not own.damage else own.broken_at
         found[place] = TargetStory(
-            name=own.name, condition=condition.of(own), story=story, failed_at=failed_at, unread=" ".join(own.unread)
+            name=own.name,
+            condition=condition.of(own),
+            story=story,
+            failed_at=failed_at,
+            unread=" ".join(own.unread),
+            weak_symptom=weak_symptom.line([one.symptom for one in own.regressions], named),
         )
     return found
 

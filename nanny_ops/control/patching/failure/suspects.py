@@ -53,7 +53,7 @@ class Suspects:
         self._shared = shared - failure_history.proven(tx, team_id, rare) if rare else shared
         #: The likely suspects of regressions, and those of them that each target leaves for one run only.
         self._regressed: set[Version] = set()
-        lasting = set(self._shared)
+        lasting, firm = set(self._shared), set(self._shared)
         for history in self.histories.values():
             held = {version for one in history.regressions for version in one.held}
             for version in held.difference(history.suspects):
@@ -62,7 +62,10 @@ class Suspects:
             lasting.update(
                 version for one in history.regressions for version in one.held if version not in one.held_once
             )
+            firm.update(version for one in history.regressions if not one.is_doubtful for version in one.held)
         self.held_once = self._regressed - lasting
+        #: These, and the ordinary updates that a target leaves for one run only if a security fix needs them.
+        self.doubtful = self._regressed - firm
         self._shared |= self._regressed
         #: When a version has last become a suspect for all; an older check may not know that version.
         self.since = max(map(self._found_at, self._shared), default=EPOCH)
@@ -81,7 +84,7 @@ class Suspects:
         own = self.of(place)
         held = self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
         held -= {version for version in self._regressed if own.regressions_by(version)}  # its admin decides
-        held -= {version for version in self.held_once if version[0] in own.delayed}
+        held -= {version for version in self.doubtful if version[0] in own.delayed}
         held.update(own.held)
         held.difference_update(own.allowed)
         return [version for version in versions if version in held and not first_match(version[0], self._included)]

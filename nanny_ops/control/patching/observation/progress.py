@@ -33,7 +33,7 @@ def after_result(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
         _begin(tx, order, now)
     # A rollout turns a patch into a dry run if all its updates are held.
     if (spec.mode == "apply" or spec.held_back) and not step_end.was_prevented(patch_verdict.end_of(tx, order)):
-        regressions.record_delays(tx, order)
+        regressions.record_delays(tx, order, report.left if report else ())
     is_observed = observation_period.current(patch_status_store.find(tx, *place), now) is not None
     regressions.forget_outdated(tx, order, now, is_observed=is_observed)
 

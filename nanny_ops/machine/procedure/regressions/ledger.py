@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import datetime
 
+from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.logs import symptoms
 from nanny_ops.machine.procedure.regressions import blame, changes
 from nanny_ops.machine.procedure.regressions.period import KEPT, Period
@@ -120,11 +121,17 @@ def _with_later_changes(period: Period, regression: Regression, seen: Seen) -> R
     return replace(regression, later_changes=[*stopped, *later], is_weak=regression.is_weak or bool(stopped))
 
 
+def _has_lost_engine(seen: Seen) -> bool:
+    """Return whether Docker has died or hangs; its containers then look as if they had been removed."""
+    engine = seen.look.engine if seen.look else None
+    return (engine is None or engine.started is None) and "docker.service" not in seen.stopped
+
+
 def _stopped_servers(period: Period, seen: Seen) -> list[LaterChange]:
     """Return the stopped services that others in the target are likely to need."""
     found = []
     for name in blame.needed(period.good_state.before):
-        if name in seen.stopped:
+        if name in seen.stopped and not (name.startswith(CONTAINER) and _has_lost_engine(seen)):
             unit = seen.look.find(name) if seen.look else None
             found.append(LaterChange(kind="stop", name=name, at=stamp(unit.ended if unit else 0)))
     return found[: changes.MAX_NAMED]

@@ -10,6 +10,11 @@ from nanny_ops.machine.procedure.target_query import Commands, Query
 
 #: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
 _LAST_WORDS = 'journalctl -q -o cat -n 2 _PID=1 "UNIT=$1"'
+#: Prints whether the kernel has killed a container for lack of memory, which leaves the exit code of a forced stop.
+_LACKED_MEMORY = (
+    'HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock '
+    'docker container inspect -f "{{.State.OOMKilled}}" -- "$1"'
+)
 #: The exit codes that ``docker stop`` leaves.
 _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 MAX_ASKED = 20
@@ -19,6 +24,7 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
     """Return those services and timers, and the jobs of such timers. It calls the target only if a service is down."""
     stopped: set[str] = set()
     doubtful: list[Unit] = []
+    killed: list[Container] = []
     for item in before.served.items:
         present = now.served.find(item.kind, item.name)
         if item.kind not in ("service", "timer") or not item.works or (present and present.works):
@@ -28,13 +34,21 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
             continue
         if unit is None or _is_plainly_stopped(old, unit, has_booted=now.boot != before.boot):
             stopped |= {item.name, item.name.replace(".timer", ".service")}
+            if isinstance(unit, Container) and unit.exit_status == 128 + signal.SIGKILL:
+                killed.append(unit)
         elif unit.name.endswith(".service") and not unit.is_on_its_way:
             doubtful.append(unit)
     queries = [Query(argv=["sh", "-c", _LAST_WORDS, "last_words", unit.name], seconds=5) for unit in doubtful]
     for unit, answer in zip(doubtful, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
         if _was_told_to_stop(unit, answer.output if answer.code == 0 else ""):
             stopped.add(unit.name)
-    return stopped
+    return stopped - _out_of_memory(target, killed[:MAX_ASKED])
+
+
+def _out_of_memory(target: Commands, killed: list[Container]) -> set[str]:
+    queries = [Query(argv=["sh", "-c", _LACKED_MEMORY, "lacked_memory", one.id], seconds=10) for one in killed]
+    answers = zip(killed, target_query.run_queries(target, queries), strict=False)
+    return {one.name for one, answer in answers if "true" in answer.output.splitlines()}
 
 
 def _is_plainly_stopped(old: Unit, unit: Unit, *, has_booted: bool) -> bool:

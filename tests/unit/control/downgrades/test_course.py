@@ -92,6 +92,20 @@ def test_failures_from_before_a_downgrade_say_nothing_about_it(node: Node, signa
     assert not node.story().way_back
 
 
+@pytest.mark.parametrize(("is_in_result", "count"), [(False, 2), (True, 1)])
+def test_a_symptom_that_outlasts_a_downgrade_is_told_once_more(node: Node, is_in_result: bool, count: int) -> None:
+    node.signal, node.has_clients = "job", is_in_result
+    node.monday("openssl")
+    node.now += course.CHECK_INTERVAL
+    node.downgrade("nginx")
+    node.has_clients = True
+    node.check()
+    node.check()
+    told = messages(node, "regression.found")
+    assert len(told) == count
+    assert is_in_result or "shown again after the downgrade" in str(told[-1])
+
+
 @pytest.mark.safeguard
 def test_a_rolled_back_downgrade_leaves_no_hold_and_no_pending_older_version(node: Node) -> None:
     node.monday()

@@ -41,6 +41,14 @@ def test_strangers_keep_a_security_fix_from_another_guest_for_one_run_only(sim: 
     assert not sim.history("blog").is_open
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("by_strangers", "left"), [(True, []), (False, ["libssl", "tool"])])
+def test_strangers_cannot_hold_what_a_security_fix_needs(sim: ObservedFleet, by_strangers: bool, left: list) -> None:
+    sim.guests["blog"].needs["libssl"] = "tool"
+    sim.sees("shop", sim.symptom("shop", "tool", strangers_can_cause=by_strangers))
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl", "tool"], left]
+
+
 def test_an_update_counts_as_a_security_fix_if_it_is_one_for_any_guest(sim: ObservedFleet) -> None:
     sim.order("blog", ["dry-run"])
     sim.database.write_now(lambda tx: tx.connection.execute(packages.update().values(security=True)))

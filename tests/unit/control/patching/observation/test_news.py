@@ -65,6 +65,9 @@ def test_a_weak_symptom_is_only_shown(sim: ObservedFleet) -> None:
     assert LOG_LINE in sim.shop.story.notes[0]
     assert sim.mails() == []
     assert "blog" not in sim.pending()
+    assert "updated tool. If that does harm, see 'nanny-ops patch downgrade 100'" in sim.shop.weak_symptom
+    sim.schedule()
+    assert "Perhaps harmless, on shop" in sim.night()
 
 
 def test_neither_a_later_patch_nor_a_failed_reading_ends_a_regression(sim: ObservedFleet) -> None:

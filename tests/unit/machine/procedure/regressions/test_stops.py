@@ -1,0 +1,27 @@
+"""A container that is down. Docker's answer is synthetic."""
+
+import pytest
+
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.regressions import ledger, stops
+from nanny_ops.machine.procedure.regressions.changes import Changes
+from nanny_ops.machine.procedure.regressions.seen import Seen
+from nanny_ops.machine.procedure.target_query import QueryResult
+
+
+def look(state: str, code: int) -> Look:
+    row = f"0||a1|/shop|{state}|9|{code}|2026-01-01T00:00:00|||0|image|no|false|bridge|0||80:80/tcp|"
+    return Look(profile_rows=["end -"], rows=["now\t1800000000\tboot", "engine\t5\t5", f"container\t{row}"])
+
+
+@pytest.mark.parametrize(("answer", "stopped"), [("true\n", set()), ("false\n", {"container:shop"})])
+def test_a_kill_for_lack_of_memory_is_no_stop(monkeypatch: pytest.MonkeyPatch, answer: str, stopped: set) -> None:
+    monkeypatch.setattr(target_query, "run_queries", lambda _, asked: [QueryResult(code=0, output=answer)] * len(asked))
+    assert stops.on_purpose(None, look("running", 0), look("exited", 137)) == stopped
+
+
+@pytest.mark.parametrize(("stopped", "is_lost"), [(set(), True), ({"docker.service"}, False)])
+def test_a_missing_engine_has_died_unless_the_admin_has_stopped_it(stopped: set, is_lost: bool) -> None:
+    seen = Seen(symptoms=[], changes=Changes(), look=Look(profile_rows=["end -"]), stopped=stopped)
+    assert ledger._has_lost_engine(seen) is is_lost
