@@ -7,28 +7,23 @@ In a cluster, a guest's record is also kept in the private folder of the cluster
 without passing through the control plane.
 """
 
-import contextlib
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Self
 
 import msgspec
 
-from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import access
+from nanny_ops.machine.procedure.downgrade import record_file
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.proxmox import quorum
-from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
-from nanny_ops.protocol.downgrade import MAX_UPDATES, SAVED_FOR, RecentUpdate
+from nanny_ops.protocol.downgrade import MAX_UPDATES, RecentUpdate
 
-#: Below the state directory, and below the cluster file system.
-FOLDER, SHARED_FOLDER = "recent-updates", "priv/nanny-ops-recent-updates"
-#: Bytes of a shared file. A guest writes its own package lists, and all of the cluster file system has only 128 MiB.
-MAX_SHARED = 128 * 1024
+#: Below the state directory.
+FOLDER = "recent-updates"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,15 +55,9 @@ class Record:
 
     @classmethod
     def of(cls, context: JobContext) -> Self:
-        """Return the record of a job's target."""
-        vmid, jobs_dir, pmxcfs = context.job.vmid, context.directory.parent, context.pmxcfs
-        own = jobs_dir.parent / FOLDER / (HOST if vmid is None else str(vmid))
-        with contextlib.suppress(MachineError):  # the context of a job without a plan has only the usual path
-            if credentials := access.read(jobs_dir):
-                pmxcfs = credentials.pmxcfs
-        if vmid is None or quorum.of_files(pmxcfs) is None:
-            return cls(own)
-        return cls(own, pmxcfs / SHARED_FOLDER / str(vmid))
+        """Return the record of a job's target. Raises OSError."""
+        name = HOST if context.job.vmid is None else str(context.job.vmid)
+        return cls(context.directory.parent.parent / FOLDER / name, record_file.shared_path(context))
 
     def read(self) -> list[Entry]:
         """Return the entries, the newest first. Raises OSError."""
@@ -89,15 +78,14 @@ class Record:
             self._write(kept)
 
     def _newest(self) -> _Content:
-        return max((_read(path) for path in (self.own, self.shared) if path), key=lambda content: content.serial)
+        shared = record_file.in_time(partial(_read, self.shared)) if self.shared else _Content()
+        return max(_read(self.own), shared, key=lambda content: content.serial)
 
     def _write(self, entries: list[Entry]) -> None:
         packed = zlib.compress(msgspec.json.encode(_Content(self._newest().serial + 1, entries[:MAX_UPDATES])))
-        _place(self.own, packed)
-        if self.shared is not None and len(packed) <= MAX_SHARED:
-            _place(self.shared, packed)
-        elif self.shared is not None:
-            self.shared.unlink(missing_ok=True)
+        record_file.write(self.own, packed)
+        if self.shared is not None:
+            record_file.write_shared(self.shared, packed)
 
 
 def still_installed(
@@ -126,14 +114,3 @@ def _read(path: Path) -> _Content:
         return msgspec.json.decode(zlib.decompress(path.read_bytes()), type=_Content)
     except (FileNotFoundError, zlib.error, msgspec.DecodeError):
         return _Content()
-
-
-def _place(path: Path, content: bytes) -> None:
-    """Write one copy, and remove those of other targets whose updates have all expired."""
-    path.parent.mkdir(mode=0o700, exist_ok=True)
-    atomic_file.replace(path, content)
-    oldest = path.stat().st_mtime - SAVED_FOR.total_seconds()
-    for other in path.parent.iterdir():
-        with contextlib.suppress(FileNotFoundError):  # the job of another target is at work too
-            if other.stat().st_mtime < oldest:
-                other.unlink()

@@ -1,0 +1,79 @@
+"""The copy of the record follows a guest through its cluster, and no trouble with it harms a patch."""
+
+import errno
+import threading
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.procedure.downgrade import record_file
+from nanny_ops.machine.system import atomic_file
+from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
+
+pytestmark = pytest.mark.safeguard
+
+
+@pytest.fixture(autouse=True)
+def shared(guest: AptGuest) -> Path:
+    (guest.pmxcfs / "priv").mkdir(parents=True)
+    (guest.pmxcfs / ".members").write_text('{"cluster": {"quorate": 1}}')
+    return guest.pmxcfs / record_file.SHARED_FOLDER
+
+
+def test_the_record_follows_a_guest_through_its_cluster(guest: AptGuest, tmp_path: Path) -> None:
+    guest.patch("2")
+    guest.patch("3")
+    guest.node_dir = tmp_path / "other"
+    assert guest.downgrade().outcome == "ok"
+    guest.node_dir = tmp_path  # whose own copy would allow a second step
+    assert guest.downgrade().outcome == "refused"
+
+
+def test_a_read_only_cluster_file_system_leaves_the_record_on_its_node(
+    guest: AptGuest, shared: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write = atomic_file.replace
+
+    def refuse(path: Path, content: bytes) -> None:
+        if path.parent == shared:
+            raise OSError(errno.EACCES, "Permission denied")
+        write(path, content)
+
+    monkeypatch.setattr(atomic_file, "replace", refuse)
+    assert guest.patch("2").outcome == "ok"
+    assert "Permission denied" in " ".join(guest.report.notes)
+    assert guest.downgrade().outcome == "ok"
+
+
+def test_a_cluster_file_system_that_hangs_holds_no_patch_up(
+    guest: AptGuest, shared: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write, has_ended = record_file.write, threading.Event()
+    monkeypatch.setattr(record_file, "SECONDS", 0.05)
+    monkeypatch.setattr(
+        record_file, "write", lambda path, content: has_ended.wait() if path.parent == shared else write(path, content)
+    )
+    result = guest.patch("2")
+    has_ended.set()
+    assert result.outcome == "ok"
+    assert "does not answer" in " ".join(guest.report.notes)
+
+
+def test_the_copies_of_all_guests_have_a_limit(guest: AptGuest, shared: Path) -> None:
+    shared.mkdir()
+    with (shared / "999").open("wb") as other:
+        other.truncate(record_file.MAX_ALL_SHARED)
+    guest.patch("2")
+    assert [path.name for path in shared.iterdir()] == ["999"]
+    assert guest.downgrade().outcome == "ok"
+
+
+@pytest.mark.parametrize("is_installed", [False, True])
+def test_only_an_installed_agent_writes_to_the_usual_mount_point(
+    guest: AptGuest, shared: Path, monkeypatch: pytest.MonkeyPatch, is_installed: bool
+) -> None:
+    monkeypatch.setattr(record_file, "PMXCFS", guest.pmxcfs)
+    if is_installed:
+        monkeypatch.setattr(record_file, "_INSTALLED", str(guest.node_dir))
+    guest.patch("2")
+    assert shared.exists() is is_installed
