@@ -53,9 +53,12 @@ publish() (
     echo "deb [trusted=yes] copy:$REPOSITORY ./" >/etc/apt/sources.list.d/security.list
 )
 
+await_boot() {
+    until [[ $(systemctl is-system-running 2>/dev/null || true) =~ ^(running|degraded)$ ]]; do sleep 1; done
+}
 # nginx stores uploads over TLS, by an edited conffile.
 start_servers() {
-    until [[ $(systemctl is-system-running 2>/dev/null || true) =~ ^(running|degraded)$ ]]; do sleep 1; done
+    await_boot
     install -d -o www-data /var/www/notes
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost \
         -keyout /etc/nginx/site.key -out /etc/nginx/site.pem 2>/dev/null

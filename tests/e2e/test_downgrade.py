@@ -1,4 +1,4 @@
-"""Debian's update of nginx is taken back through the real command line, control plane and agent."""
+"""Updates are taken back through the real command line, control plane and agent."""
 
 import os
 import subprocess
@@ -24,6 +24,31 @@ pytestmark = [pytest.mark.lxc, pytest.mark.timeout(DEADLINE)]
 PROGRAM = Path(sys.executable).parent / "nanny-ops"
 #: Stops apt before dpkg, until the test removes a file.
 PAUSE = 'DPkg::Pre-Invoke { "touch /run/paused; while [ -e /etc/apt/apt.conf.d/99pause ]; do sleep 0.2; done"; };\n'
+#: Installs a shop and its library, and offers an update of each. That of the library breaks the page /buy.
+SHOP = r"""
+build() { # package, revision, dependency, path; stdin has the file
+    install -D /dev/stdin "/srv/$1/$4"
+    printf '%s\n' "Package: $1" "Version: 1.0-$2" "Depends: $3" 'Architecture: all' 'Maintainer: A <a@example.org>' \
+        'Description: made up' | install -D -m 644 /dev/stdin "/srv/$1/DEBIAN/control"
+    dpkg-deb --build "/srv/$1" "$REPOSITORY/$1.deb"
+}
+server='#!/usr/bin/perl
+use IO::Socket::INET; use Till; $SIG{PIPE} = "IGNORE";
+my $port = IO::Socket::INET->new(LocalAddr => "127.0.0.1:8080", Listen => 9, ReuseAddr => 1) or die;
+while (my $client = $port->accept) {
+    sysread $client, my $request, 9999;
+    print $client "HTTP/1.0 ", ($request =~ m{ /buy } ? till() : 200), " Shop\r\n\r\nshop\n";
+}'
+mkdir $REPOSITORY
+echo "$server" | build shop 1 libtill-perl usr/bin/shop
+echo 'sub till { 200 } 1' | build libtill-perl 1 perl-base usr/share/perl5/Till.pm
+dpkg --install $REPOSITORY/*.deb
+printf '%s\n' [Service] ExecStart=/usr/bin/shop [Install] WantedBy=multi-user.target >/etc/systemd/system/shop.service
+systemctl enable --now shop
+echo "$server" | build shop 2 libtill-perl usr/bin/shop
+echo 'sub till { 500 } 1' | build libtill-perl 2 perl-base usr/share/perl5/Till.pm
+publish
+"""
 
 
 @pytest.fixture
@@ -43,7 +68,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         container.create(downgrade_image(lab.cache), lab.cluster.guests[vmid].name, systemd=True)
         (container.rootfs / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
         lab.start(vmid)
-        Guest(container).sh("start_servers; offer_each nginx iputils; publish")
+        Guest(container).sh("await_boot")
         made = Site(lab, tmp_path / "site", lab.nodes)
         try:
             made.open()
@@ -70,6 +95,7 @@ def versions(guest: Guest) -> list[str]:
 def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newer_one(site: Site) -> None:
     vmid = site.post.vmid
     guest = Guest(site.container(vmid))
+    guest.sh("start_servers; offer_each nginx iputils; publish")
     _, old, _ = versions(guest)
     succeed(site, f"patch {vmid} --yes")
     ping, harmful, _ = versions(guest)
@@ -98,3 +124,18 @@ def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newe
     succeed(site, f"patch {vmid} --yes")
     assert versions(guest)[1] not in (old, harmful)
     assert guest.sh("read_notes").split() == ["monday", "tuesday"]
+
+
+def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site: Site) -> None:
+    vmid, page = site.post.vmid, "http://127.0.0.1:8080/buy"
+    guest = Guest(site.container(vmid))
+    guest.sh(SHOP)
+    succeed(site, f"patch {vmid} --yes")
+    guest.sh("systemctl restart shop; echo monday >/srv/orders")
+
+    output = succeed(site, f"patch downgrade {vmid} --search --probe {page} --yes")
+    assert "Downgraded libtill-perl to 1.0-1. The symptom has ended." in output
+    assert "Not the cause, and installed again: shop." in output
+    assert guest.sh("dpkg-query -W libtill-perl shop").split() == ["libtill-perl", "1.0-1", "shop", "1.0-2"]
+    assert guest.sh(f"curl --fail --silent {page}; cat /srv/orders").split() == ["shop", "monday"]
+    assert guest.sh("grep ^Package: /etc/apt/preferences.d/00-nanny-ops-downgrades") == "Package: libtill-perl"

@@ -480,3 +480,11 @@ def test_holds_that_come_with_the_start_reach_images_and_updaters(bench: Bench) 
     job = bench.machine.started[0]
     assert job.images.held == ["image:nginx"]
     assert job.updaters.held == ["app:wiki"]
+
+
+@pytest.mark.parametrize(("terms", "saves"), [({"save_packages": True}, True), ({}, False)], ids=["0.7.0", "earlier"])
+def test_an_offline_order_saves_packages_if_its_control_plane_can_downgrade(
+    bench: Bench, terms: dict[str, Any], saves: bool
+) -> None:
+    bench.run(mode="apply", probes=[{"kind": "services"}], **terms, **{OFFLINE_SINCE: "2026-01-01T00:00:00Z"})
+    assert bench.machine.started[0].plan.save_packages is saves

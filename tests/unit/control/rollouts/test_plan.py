@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.logic import plan_words
-from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, Caution
+from nanny_ops.protocol.patch_report import NOT_SAVED, REPOSITORY_MISSING, Caution
 from nanny_ops.protocol.rollout import RolloutPlan
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import SimulatedFleet, request
@@ -111,3 +111,14 @@ def test_a_missing_repository_is_a_doubt_in_its_own_words(sim: SimulatedFleet) -
     sim.start(policy={"mode": "dry-run"}, select={"names": ["db"]})
     sim.run(600)
     assert plan(sim, select={"names": ["db"]}).rings[0].targets[0].doubt == caution.text
+
+
+@pytest.mark.parametrize("saves", [True, False])
+def test_a_plan_that_saves_packages_names_those_without_room(sim: SimulatedFleet, saves: bool) -> None:
+    caution = Caution(code=NOT_SAVED, subject="openssl", text="A careful patch would not save openssl.")
+    sim.machines["db"].probed = {"cautions": [caution]}
+    only_db: dict[str, Any] = {"select": {"names": ["db"]}}
+    sim.start(policy={"mode": "dry-run"}, **only_db)
+    sim.run(600)
+    found = plan(sim, policy={"mode": "apply", "probes": [{"kind": "services"}], "save_packages": saves}, **only_db)
+    assert (caution.text in " ".join(plan_words.exceptions(found))) is saves

@@ -6,6 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent
@@ -13,6 +14,7 @@ from nanny_ops.control.schedules import offline_schedule, schedule_service
 from nanny_ops.control.scripts.signing import load_signer
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.offline_schedule import OfflineStart
+from nanny_ops.protocol.patch import PatchRecord
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.schedules.site import HOUR, ScheduledFleet
 
@@ -87,3 +89,11 @@ def test_cluster_nodes_get_no_offline_orders_and_take_turns(night: ScheduledFlee
     first, second = (job for job in night.jobs if job.machine.name != "pve1")
     assert first.end <= second.start
     assert holders == ["pve1"]
+
+
+@pytest.mark.parametrize("saves", [True, False])
+def test_an_offline_order_saves_packages_as_its_schedule_does(
+    night: ScheduledFleet, tmp_path: Path, saves: bool
+) -> None:
+    night.add(offline=True, policy={"mode": "apply", "probes": [{"kind": "services"}], "save_packages": saves})
+    assert msgspec.convert(issue(night, tmp_path)[0]["orders"][0], PatchRecord).saves_packages is saves

@@ -31,6 +31,7 @@ class AptGuest:
     def __init__(self, directory: Path) -> None:
         self.play, self.node_dir, self.pmxcfs = Play(directory), directory, directory / "pve"
         self.origin, self.system, self.why_not_saved = "distribution", "a", ""
+        self.has_failing_postinst = False
         self.files: set[str] = set()
         self.installations: list[str] = []
         self.report = PatchReport()
@@ -92,6 +93,10 @@ class AptGuest:
         self.play.node.disk["app"] = new
         self.installations.append(new)
         notes += [{"kind": "saved_file", "name": "app", "old_version": one, "installed": new} for one in self.files]
+        if has_failed := self.has_failing_postinst and new != "1":
+            notes.append({"kind": "failed", "name": "app", "version": new, "line": "postinst: exit status 1"})
         stdout = "".join(f"nanny-note {json.dumps(one)}\n" for one in notes) + json.dumps(changes)
         (self.play.job_dir / f"{prefix}stdout").write_text(stdout)
+        if has_failed:
+            return RunResult(Outcome.SCRIPT_FAILED, "dpkg failed.", ended(100, stdout.encode()))
         return RunResult(Outcome.OK, "1 package.", ended(0, stdout.encode()))

@@ -59,3 +59,21 @@ def test_the_next_supervisor_finishes_a_downgrade_that_was_killed(guest: AptGues
         guest.patch("3", **NIGHT)
     assert guest.workflow().resume().end == "downgraded"
     assert guest.version == "1"
+
+
+def test_a_guest_whose_rollback_is_refused_is_downgraded(guest: AptGuest) -> None:
+    def lose_snapshot() -> None:
+        if guest.installations:
+            guest.play.node.snapshots.clear()
+
+    guest.play.target.before = lose_snapshot
+    result = guest.patch("3", **NIGHT, protect="require-snapshot")
+    steps = {step.name: step.outcome for step in guest.report.steps}
+    assert (steps["rollback"], steps["downgrade"]) == ("failed", "ok")
+    assert (result.outcome, guest.report.end, guest.version) == ("ok", "downgraded", "1")
+
+
+def test_a_package_on_which_dpkg_has_failed_is_downgraded_and_the_patch_stays_failed(guest: AptGuest) -> None:
+    guest.has_failing_postinst = True
+    result = guest.patch("3", **NIGHT)
+    assert (result.outcome, result.end, guest.version) == ("script_failed", "installation_repaired", "1")
