@@ -110,20 +110,20 @@ copy_control_files() { # record
 }
 
 # Build FOLDER/package.deb. Return 7 if its files are too large, and else print the reason of a failure to stderr.
-repack() { # package, new folder, most KiB of its files
+repack() { # package, new folder, most KiB of its files, most seconds for packing them
     if [ -z "${compressor:-}" ]; then
         case $("$dpkg-deb" --help) in *zstd*) compressor=zstd ;; *) compressor=gzip ;; esac
     fi
-    mkdir -p "$2/tree/DEBIAN" && (cd "$2" && repack_here "$1" "$3") </dev/null
+    mkdir -p "$2/tree/DEBIAN" && (cd "$2" && repack_here "$1" "$3" "$4") </dev/null
 }
-repack_here() { # package, most KiB
+repack_here() { # package, most KiB, most seconds
     record=$(record_of "$1")
     locate_paths "$1" "$record" >located && read_control "$1" >conffiles && kib=$(sort_paths) || return 1
     [ "$kib" -le "$2" ] || return 7
     copy_control_files "$record" && fill_tree || return 1
     # dpkg installs packages of vendors that its checks would not let it build. /tmp may be in memory, and each
     # thread takes memory too.
-    TMPDIR=$PWD DPKG_DEB_THREADS_MAX=1 "$dpkg-deb" --nocheck "-Z$compressor" -z1 --build tree package.deb >/dev/null || return 1
+    TMPDIR=$PWD DPKG_DEB_THREADS_MAX=1 timeout "$3" "$dpkg-deb" --nocheck "-Z$compressor" -z1 --build tree package.deb >/dev/null || return 1
 }
 
 finish_repacked() { # package that was installed

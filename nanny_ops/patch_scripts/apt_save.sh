@@ -7,7 +7,7 @@ saving=false storage_budget=''
 
 # Saved packages take at most this part of the free space. A package is expected to shrink to this part of its files.
 saved_part=10 packed_part=3
-# After so many seconds no further source is begun, since the patch has a time limit.
+# The seconds that are left for saving in this run, since the patch has a time limit.
 saving_seconds=300
 
 # Print each package that dpkg knows: name, source, version of the source, KiB, state.
@@ -57,6 +57,10 @@ make_room() { # KiB
     free_saved $(($1 - guest_budget)) || { why=no_room && return 1; }
     guest_budget=$((guest_budget + freed))
 }
+has_time_to_save() { # else set "why"
+    saving_seconds=$((saving_ends - $(date +%s)))
+    [ "$saving_seconds" -gt 0 ] || { why=no_time && return 1; }
+}
 spend() { # KiB
     guest_budget=$((guest_budget - $1))
     [ -z "$storage_budget" ] || storage_budget=$((storage_budget - $1))
@@ -67,8 +71,9 @@ pack_source() {
     why=failed packing=$saved_packages/.new
     rm -rf "$packing" && mkdir -p "$packing/done" && chmod 700 "$saved_packages" || return
     while read -r name old set_name; do
-        repack "$name" "$packing/$(without_colons "$name")_" $((guest_budget * packed_part))
-        case $? in 0) ;; 7) why=no_room && return 1 ;; *) return 1 ;; esac
+        has_time_to_save || return
+        repack "$name" "$packing/$(without_colons "$name")_" $((guest_budget * packed_part)) "$saving_seconds"
+        case $? in 0) ;; 7) why=no_room && return 1 ;; *) has_time_to_save; return 1 ;; esac
         file=$packing/done/$(without_colons "${name}_$old").deb
         mv "$packing"/*_/package.deb "$file" && digest <"$file" >"$file.sha256" && rm -rf "$packing"/*_ || return
     done <"$work/unsaved"
@@ -100,8 +105,7 @@ save_source() { # expected KiB, obstacle
     done <"$work/members" >"$work/unsaved"
     [ -s "$work/unsaved" ] || return 0
     why=${2:-$why}
-    [ -n "$why" ] || [ "$(date +%s)" -le "$saving_ends" ] || why=no_time
-    [ -z "$why" ] && make_room "$1" || return 0
+    [ -z "$why" ] && has_time_to_save && make_room "$1" || return 0
     if $dry_run; then spend "$1" && return; fi
     pack_source 2>"$work/pack-errors"
     rm -rf "$saved_packages/.new"
@@ -110,7 +114,7 @@ why_not_saved() {
     case $why in
         no_room) echo 'saved packages may take only a tenth of the free disk space' ;;
         no_storage) echo "the guest's storage has too little free space" ;;
-        no_time) echo "saving the other packages took more than $saving_seconds s" ;;
+        no_time) echo 'that would take too much of the time limit' ;;
         unsupported) echo 'installing its earlier version would not undo the update' ;;
         unfinished) echo 'dpkg has not finished its installation' ;;
         *) echo "it could not be repacked: $(grep -v -e '^+' -e 'warning:' "$work/pack-errors" | head -n 1)" ;;

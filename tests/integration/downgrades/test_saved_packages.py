@@ -126,3 +126,15 @@ def test_a_folder_that_cannot_be_written_does_not_stop_the_patch(guest: Root) ->
     update(guest, Package("app", "2"))
     assert not_saved(guest) == {"app": "failed"}
     assert guest.version("app") == "2"
+
+
+def test_a_repack_that_does_not_end_is_given_up_and_the_patch_goes_on(guest: Root) -> None:
+    install(guest, Package("app", "1"))
+    publish(guest, "vendor", [Package("app", "2")])
+    shell(guest, "mv /usr/bin/dpkg-deb /usr/bin/real-deb")
+    guest.write("/usr/bin/dpkg-deb", '#!/bin/sh\ncase $* in *--build*) exec sleep 9999 ;; esac\nexec real-deb "$@"\n')
+    shell(guest, "chmod +x /usr/bin/dpkg-deb")
+    succeed(guest, "--save-packages", "--save-seconds=8")
+    assert not_saved(guest) == {"app": "no_time"}
+    assert sets(guest) == []
+    assert guest.version("app") == "2"

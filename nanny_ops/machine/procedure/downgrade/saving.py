@@ -18,18 +18,22 @@ from nanny_ops.protocol.text.plural import first_of
 MARK = b"\n# nanny-ops: save-packages\n"
 #: Sources that a warning names.
 NAMED = 10
+#: Seconds that the script takes for saving at most, unless it is given fewer.
+SECONDS = 300
 
 
 def options(context: JobContext) -> list[str]:
-    """Return the option for the script. A check for updates gets it too, and only says what would not be saved."""
+    """Return the options for the script. A check for updates gets them too, and only says what would not be saved."""
     job = context.job
     is_check_for_updates = job.dry_run and not context.plan.verifies and job.client is None
     if MARK not in job.script or not (context.plan.save_packages or is_check_for_updates):
         return []
+    seconds = job.timeout_seconds // 10  # a stored time limit was chosen for the updates alone
+    limit = [f"--save-seconds={int(seconds)}"] if seconds < SECONDS and not job.dry_run else []
     # The script cannot see a thin pool below its file system, and a rehearsal has used up the job's note of that.
     if free := context.journal.facts.storage_free:
-        return [f"--save-packages={free // 10 // 1024}"]
-    return ["--save-packages"]
+        return [f"--save-packages={free // 10 // 1024}", *limit]
+    return ["--save-packages", *limit]
 
 
 def of_run(context: JobContext, stdout: bytes) -> list[Entry]:

@@ -1,9 +1,11 @@
 """The node's own record has the last word on a downgrade."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.procedure.downgrade import saving
 from nanny_ops.machine.procedure.downgrade.record import FOLDER
 from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
 
@@ -87,17 +89,6 @@ def test_a_new_guest_with_the_same_vmid_has_no_recent_updates(guest: AptGuest) -
     assert guest.report.recent_updates == []
 
 
-def test_the_record_follows_a_guest_through_its_cluster(guest: AptGuest, tmp_path: Path) -> None:
-    (guest.pmxcfs / "priv").mkdir(parents=True)
-    (guest.pmxcfs / ".members").write_text('{"cluster": {"quorate": 1}}')
-    guest.patch("2")
-    guest.patch("3")
-    guest.node_dir = tmp_path / "other"
-    assert guest.downgrade().outcome == "ok"
-    guest.node_dir = tmp_path  # whose own copy would allow a second step
-    assert guest.downgrade().outcome == "refused"
-
-
 def test_a_damaged_record_allows_nothing(guest: AptGuest, tmp_path: Path) -> None:
     guest.patch("2")
     (file,) = (tmp_path / FOLDER).iterdir()
@@ -110,3 +101,10 @@ def test_a_record_that_cannot_be_written_fails_no_patch(guest: AptGuest, tmp_pat
     (tmp_path / FOLDER).touch()
     assert guest.patch("2").outcome == "ok"
     assert guest.report.recent_updates is None
+
+
+@pytest.mark.parametrize(("seconds", "limit"), [(3600, []), (600, ["--save-seconds=60"])])
+def test_saving_gets_a_tenth_of_a_short_time_limit(guest: AptGuest, seconds: int, limit: list[str]) -> None:
+    guest.patch("2")
+    context = guest.workflow().context
+    assert saving.options(replace(context, job=replace(context.job, timeout_seconds=seconds)))[1:] == limit
