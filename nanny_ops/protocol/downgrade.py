@@ -46,8 +46,10 @@ RefusalCode = Literal[
 ]
 
 _KERNEL = re.compile(r"linux-(image|headers|modules|kbuild|generic|virtual)(-.*)?|(pve|proxmox)(-default)?-kernel.*")
+#: With these a vendor marks new code, also where dpkg expects a packager's revision, as in ``2.0.0-rc1``.
+_NEW_CODE = "alpha|beta|build|bzr|cvs|git|hg|nightly|pre|rc|really|snapshot|svn|20[0-9]{6}"
 #: What a rebuild appends to a version without a Debian revision, such as ``+deb12u1``; ``+git1`` is new upstream code.
-_REBUILD = re.compile(r"\+(?!git|svn|hg|bzr|cvs|really)[a-z]+[0-9][0-9u.]*$")
+_REBUILD = re.compile(rf"\+(?!{_NEW_CODE})[a-z]+[0-9][0-9u.]*$")
 _ROLL_BACK = "Roll the guest back to its snapshot ('nanny-ops snapshot list'), or restore a backup."
 
 
@@ -132,7 +134,8 @@ class Refusal:
 def upstream_version(version: str) -> str:
     """Return a version of dpkg without what its packager has added; the epoch stays."""
     if "-" in version:
-        return version.rpartition("-")[0]
+        upstream, _, revision = version.rpartition("-")
+        return version if re.match(_NEW_CODE, revision.lower()) else upstream
     while _REBUILD.search(version):
         version = _REBUILD.sub("", version)
     return version
