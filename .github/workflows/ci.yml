@@ -86,6 +86,7 @@ jobs:
           - automation
           - downgrades
           - regressions
+          - upkeep
     steps:
       - *git
       - *checkout

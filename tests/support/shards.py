@@ -157,6 +157,14 @@ SHARDS = (
         images=("regressions",),
         processes=1,
     ),
+    Shard(
+        "upkeep",
+        files=(
+            *_tests("e2e", "snapshot_prune", "fleet_facts", "maintenance_report"),
+            *_tests("integration", "guest_reboot", "proxmox_orders", "collector"),
+            *_tests("unit/control/schedules", "year"),
+        ),
+    ),
 )
 _FILES = [(place, shard) for shard in SHARDS for place in shard.files]
 _REPEATS = [(place, shard) for shard in SHARDS for place in shard.repeats]
