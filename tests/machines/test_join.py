@@ -212,7 +212,7 @@ def the_line_has_made_the_nodes_strict_and_one_command_changes_that(site: Site) 
     assert "The policy is strict" in site.must("nanny-agent status")
     features = "images updaters rehearsals bind-snapshots release-upgrades own-scripts --cluster --yes"
     site.must(f"nanny-agent allow {features}")
-    assert site.must("nanny-agent allow --cluster").count(" not allowed ") == 4, "own scripts and downgrades on the hosts"
+    assert site.must("nanny-agent allow --cluster").count(" not allowed ") == 4, "own scripts and downgrades of hosts"
     assert "NannyOpsClone" in site.ours()
     assert "not strict" in site.must("nanny-agent status", "pve2")
     assert site.must(f"{site.line()} --allow guests --cluster --yes --wait 0").count("needs no change") == 2
