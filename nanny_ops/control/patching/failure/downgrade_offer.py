@@ -137,5 +137,5 @@ def _sources(done: Sequence[Downgraded]) -> str:
 
 
 def _is_allowed(tx: Tx, status: Upkeep) -> bool:
-    agent = agent_store.find(tx, status.agent_id or "")
+    agent = tx.found(("downgrading agent", status.agent_id), lambda: agent_store.find(tx, status.agent_id or ""))
     return agent is None or patch_downgrade.is_allowed(tx, agent, target_key.parse(status.target).vmid or "host")

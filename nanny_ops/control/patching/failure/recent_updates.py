@@ -3,8 +3,10 @@
 The list can be long, and overviews read every patch status. So the status only names the reports that have it.
 """
 
+from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from typing import Any
 
 import msgspec
 
@@ -57,11 +59,22 @@ def record_of(status: Upkeep | None) -> DowngradeRecord:
 
 def of(tx: Tx, status: Upkeep | None) -> list[RecentUpdate]:
     """Return the recent updates of a target, without those that a rollback has undone since they were listed."""
-    record, undone = record_of(status), set(failure_history.of(status).undone)
-    for order_id in filter(None, (record.listed_by, record.patch_id)):
-        if (body := patch_store.report_of(tx, order_id)) is not None:
-            return [one for one in restored(body).recent_updates or () if undone.isdisjoint(versions_of(one))]
+    undone = set(failure_history.of(status).undone)
+    for order_id in _listing_orders(status):
+        if (listed := _listed_by(tx, order_id)) is not None:
+            updates = restored({"recent_updates": listed}).recent_updates or ()
+            return [one for one in updates if undone.isdisjoint(versions_of(one))]
     return []
+
+
+def read_ahead(tx: Tx, team_id: str, places: Collection[Place]) -> None:
+    """Read the patch status and the recent updates of many targets with two queries, in a read-only transaction."""
+    if not tx.only_reads:
+        return
+    statuses = patch_status_store.get_many(tx, [team_id], places).values()
+    if order_ids := {order_id for status in statuses for order_id in _listing_orders(status)}:
+        found = patch_store.recent_updates_of(tx, order_ids)
+        tx.read_ahead({(KEY, order_id): listed for order_id, listed in found.items()})
 
 
 def versions_of(*updates: RecentUpdate) -> list[Version]:
@@ -104,6 +117,18 @@ def remember_try(tx: Tx, place: Place, source: str, now: datetime) -> None:
     if (status := patch_status_store.find(tx, *place)) is not None:
         record = record_of(status)
         _put(tx, status, replace(record, tried={**record.tried, source: now}))
+
+
+def _listing_orders(status: Upkeep | None) -> list[str]:
+    record = record_of(status)
+    return [order_id for order_id in (record.listed_by, record.patch_id) if order_id]
+
+
+def _listed_by(tx: Tx, order_id: str) -> list[dict[str, Any]] | None:
+    listed: list[dict[str, Any]] | None = tx.cached((KEY, order_id))
+    if listed is None:
+        return patch_store.recent_updates_of(tx, [order_id]).get(order_id)
+    return listed
 
 
 def _still_downgraded(tx: Tx, status: Upkeep, record: DowngradeRecord) -> list[Downgraded]:

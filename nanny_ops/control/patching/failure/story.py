@@ -14,6 +14,7 @@ from nanny_ops.control.patching.failure import (
     downgrade_offer,
     failure_history,
     held_versions,
+    recent_updates,
     regression_story,
     search_summary,
     way_back,
@@ -126,6 +127,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         if own.damage
     }
     ways = way_back.of_patches(tx, patches)
+    recent_updates.read_ahead(tx, team_id, [place for place, own in histories.items() if own.damage or own.regression])
     suspects = Suspects.of_team(tx, team_id) if any(own.held for own in histories.values()) else None
     found = {}
     for place, own in histories.items():

@@ -59,6 +59,13 @@ def report_of(tx: Tx, order_id: str) -> dict[str, Any] | None:
     return found
 
 
+def recent_updates_of(tx: Tx, order_ids: Collection[str]) -> dict[str, list[dict[str, Any]]]:
+    """Return the recent updates in the reports of some orders; an order without a report is missing."""
+    query = select(patch_reports.c.operation_id, patch_reports.c.body["recent_updates"])
+    rows = tx.connection.execute(query.where(patch_reports.c.operation_id.in_(order_ids)))
+    return {order_id: updates or [] for order_id, updates in rows}
+
+
 def baseline_of(tx: Tx, order_id: str) -> str:
     """Return the packed baseline of a patch; empty if none is stored."""
     query = select(patch_reports.c.body[BASELINE].as_string()).where(patch_reports.c.operation_id == order_id)
