@@ -18,6 +18,7 @@ from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, bounded, key_of, stamp
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.regression import Regression
+from nanny_ops.protocol.text.plural import counted
 
 #: Seconds until a new loss is looked at again, so that a restart in passing is none.
 SECOND_LOOK = 30
@@ -140,7 +141,7 @@ def restarted_containers(period: Period, now: Look) -> list[Symptom]:
             service=name,
             since=stamp(container.started),
             last_at=stamp(container.started),
-            text=f"Docker has restarted {name} {container.restarts} times.",
+            text=f"Docker has restarted {name} {counted(container.restarts, 'time')}.",
             before="Before the patch, it had needed no restart.",
             strangers_can_cause=True,
         )
