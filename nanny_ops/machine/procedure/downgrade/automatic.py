@@ -178,6 +178,6 @@ def _named(context: JobContext, suspects: list[Suspect]) -> list[Suspect]:
     packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.version]
     if not packages or is_unknown or probe.newly_unhealthy(context, context.probes):
         return suspects
-    order = [one.name for one in (*suspects, *packages)]
+    order = [one.name for one in suspects] + [one.name for one in packages]
     packages.sort(key=lambda one: order.index(one.name))
     return [Suspect(name=one.name, version=one.version, why=downgrade.LEFT) for one in packages]
