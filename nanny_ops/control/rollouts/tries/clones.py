@@ -61,8 +61,8 @@ def left_for_clones(run: Run, target: Target, patch: StoredOrder) -> list[Versio
     if not pending.issuperset(versions) or agent is None or not is_allowed(run, agent):
         return []
     # If the clones show nothing, the guest must be able to get further tries, or no run would ever try the suspects.
-    has_snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
-    ways = way_back.of(run.request.policy, has_snapshot=has_snapshot)
+    snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
+    ways = way_back.of(run.request.policy, has_snapshot=bool(snapshot))
     return versions if Way.ROLLBACK in ways and supports(agent, UNDO_LOSSES) else []
 
 
