@@ -134,7 +134,7 @@ def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site:
     guest.sh("systemctl restart shop; echo monday >/srv/orders")
 
     output = succeed(site, f"patch downgrade {vmid} --search --probe {page} --yes")
-    assert "Downgraded libtill-perl to 1.0-1. The symptom has ended." in output
+    assert "Downgraded libtill-perl to 1.0-1.\nThe symptom has ended." in output
     assert "Not the cause, and installed again: shop." in output
     assert guest.sh("dpkg-query -W libtill-perl shop").split() == ["libtill-perl", "1.0-1", "shop", "1.0-2"]
     assert guest.sh(f"curl --fail --silent {page}; cat /srv/orders").split() == ["shop", "monday"]

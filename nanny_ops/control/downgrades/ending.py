@@ -11,6 +11,7 @@ from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.text.plural import counted
 
+HELD = "A downgraded version is held back until there is a newer one."
 HOW_TO_GO_ON = "If it fails again, repeat the search, which goes on from here."
 
 
@@ -26,7 +27,7 @@ def summary(progress: Progress, result: str) -> str:
         older = join_names(
             f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1]
         )
-        lines = [f"Downgraded {older}.", result, "A downgraded update is held back until there is a newer version."]
+        lines = [f"Downgraded {older}.", result, HELD]
     elif not progress.has_changed and "Nothing was changed" not in result:  # a node's refusal says so itself
         lines.append("No package was changed.")
     if progress.cleared:
@@ -39,11 +40,11 @@ def summary(progress: Progress, result: str) -> str:
 
 
 def unseen(machine: Machine, progress: Progress) -> str:
-    """Return the result for a target on which no check has seen a fault."""
+    """Return the result for a target on which checks have seen no fault, or only new error lines."""
     if not progress.downgraded:
         return "None of these updates is installed."
     again = downgrade_offer.reinstall_command(machine.named, progress.downgraded)
-    return f"No check had seen a fault, so test it yourself. If it stays, '{again}' undoes the downgrade."
+    return f"No check can tell whether that has helped, so test it yourself. To undo the downgrade, run '{again}'."
 
 
 def not_known(check: StoredOrder) -> str:

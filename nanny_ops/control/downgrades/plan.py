@@ -7,7 +7,7 @@ from datetime import datetime
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import choices, names, steps, symptoms
+from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.orders.store import order_store
@@ -127,7 +127,7 @@ def _to_try(
     listing = f"'{downgrade_offer.command(machine.named)}' lists the updates"
     if not progress.symptoms:
         raise Conflict(
-            f"No check sees a fault on {machine.name}, so a search could not tell its end. "
+            f"No check sees a clear fault on {machine.name}, so a search could not tell its end. "
             f"Give a check that shows it with --probe (probes), or name the package; {listing}.",
             refusal="no_symptom",
         )
@@ -143,12 +143,11 @@ def _to_try(
 
 def _effects(found: Prepared) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
-    held = "A downgraded version is held back until there is a newer one."
     if spec.search:
         return [
             f"The search downgrades up to {counted(len(waiting), 'update')}, one at a time, until the symptom ends.",
             "Each one that does not help is installed again. Both steps restart the services that use it.",
-            f"Nothing is rolled back, so all data stays. {held}",
+            f"Nothing is rolled back, so all data stays. {ending.HELD}",
         ]
     if not waiting:
         return ["None of these updates is installed, so nothing is changed."]
@@ -158,7 +157,8 @@ def _effects(found: Prepared) -> list[str]:
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:
         way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
-    return ["Data and all other updates stay. The services that use these packages are restarted.", way_back, held]
+    kept = "Data and all other updates stay. The services that use these packages are restarted."
+    return [kept, way_back, ending.HELD]
 
 
 def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
@@ -174,4 +174,4 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
         return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
     if listed.symptoms:
         return notes
-    return [*notes, "No check sees a fault. Choose an update that the failing service uses."]
+    return [*notes, "No check sees a clear fault. Choose an update that the failing service uses."]

@@ -15,8 +15,9 @@ from nanny_ops.control.db.tables.schedule import schedule_runs
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.inventory_store import chunks
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep, host_key
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.schedules.store.schedule_run_store import Run
-from nanny_ops.protocol.operation import Status
+from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.verdict import PASSED
 
 #: The key in the body of a patch status, which follows a guest to another VMID.
@@ -26,6 +27,12 @@ _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _LEVEL = func.coalesce(
     operations.c.verdict["level"].as_string(),
     case((operations.c.status == Status.COMPLETED, "success"), else_="failed"),
+)
+#: A downgrade that the node has declined has left the machine as it was, and says nothing about its patches.
+_IS_DECLINED_DOWNGRADE = (
+    operations.c.parent_id.startswith(f"{patch_downgrade.PARENT_KIND}-")
+    & operations.c.outcome.in_([Outcome.REFUSED, Outcome.SCRIPT_FAILED])
+    & operations.c.verdict["changed"].as_boolean().is_(False)
 )
 _TARGET_LEVEL = func.coalesce(rollout_targets.c.verdict["level"].as_string(), "pending")
 
@@ -117,6 +124,7 @@ def _patches(*conditions: ColumnElement[bool]) -> Select[Any]:
         (operations.c.status != Status.CANCELLED) | operations.c.started_at.is_not(None),
         operations.c.request["mode"].as_string() == "apply",
         operations.c.request["clone_only"].as_boolean().is_(None),
+        _IS_DECLINED_DOWNGRADE.is_not(True),
     )
 
 

@@ -1,5 +1,6 @@
 """``nanny-ops patch downgrade``: list the recent updates of a guest, and take one back."""
 
+import re
 import shlex
 import uuid
 from dataclasses import asdict
@@ -28,6 +29,7 @@ COLUMNS: dict[str, Column] = {
 }
 #: The services that a row names.
 NAMED = 4
+_BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
 Words = list[str] | None
 
 
@@ -76,7 +78,7 @@ def downgrade(
             print_lines(_describe(plan))
         else:
             _confirm(plan, yes=yes)
-            _follow(client, client.place_downgrade(request, key=str(uuid.uuid4())), as_json=as_json)
+            _follow(client, plan, client.place_downgrade(request, key=str(uuid.uuid4())), as_json=as_json)
 
 
 def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
@@ -116,7 +118,7 @@ def _confirm(plan: DowngradePlan, *, yes: bool) -> None:
         raise typer.Exit(1)
 
 
-def _follow(client: Client, placed: DowngradeRun, *, as_json: bool) -> None:
+def _follow(client: Client, plan: DowngradePlan, placed: DowngradeRun, *, as_json: bool) -> None:
     with patch_wait.report_if_interrupted(f"nanny-ops order show {placed.id}"):
         for _, event in client.watch("orders", placed.id):
             if event.get("status") == Status.RUNNING and event.get("reason"):
@@ -125,5 +127,6 @@ def _follow(client: Client, placed: DowngradeRun, *, as_json: bool) -> None:
     if as_json:
         show_one(asdict(ended), as_json=True)
     else:
-        print_lines([f"{ended.name}: {ended.reason}"])
+        sentences = _BETWEEN_SENTENCES.split(f"{ended.name}: {ended.reason}")
+        print_lines(one for one in sentences if one not in plan.notes)  # those were printed with the plan
     raise typer.Exit(patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))

@@ -102,8 +102,8 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
     elif known.symptom.state == UNUSED:
         yield "A suspect has been replaced, but no client or job has tried it since."
     if lasting := [version for version in known.held if version not in known.held_once]:
-        yield f"Guests and hosts that lack {held_versions.describe(lasting)} do not get it meanwhile."
+        yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        yield f"Guests and hosts that lack {versions} leave it for one run only, as it may be a security fix."
+        yield f"Other guests and hosts skip {versions} once and then get it, as it may be a security fix."
     yield "Nothing is undone unless you order it, and it still gets its other updates."

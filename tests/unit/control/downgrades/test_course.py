@@ -60,6 +60,13 @@ def test_a_downgraded_source_is_held_until_a_newer_version_comes(node: Node) -> 
     assert (node.plan("openssl=2")["chosen"], node.plan("openssl=3")["chosen"]) == ([], ["openssl"])
 
 
+def test_a_refused_downgrade_is_no_failed_patch_in_the_history(node: Node) -> None:
+    node.monday()
+    node.declined, node.needed = "acl", "openssl"
+    assert [node.downgrade(name)["outcome"] for name in ("acl", "openssl")] == ["refused", "rolled_back"]
+    assert node.http.get("/api/overview").json()["history"] == "rolled back: web1"
+
+
 def test_a_repeated_downgrade_changes_nothing(node: Node) -> None:
     node.monday("nginx")
     node.downgrade("nginx")

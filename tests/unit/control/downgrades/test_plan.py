@@ -138,6 +138,13 @@ def test_the_exit_code_tells_the_result(node: Node, command: Command, package: s
     assert f"Downgrading {package}." in result.stderr
 
 
+def test_the_result_has_a_line_for_each_sentence_and_does_not_repeat_the_plan(node: Node, command: Command) -> None:
+    node.monday("nginx")
+    result = command("web1 nginx --yes")
+    assert result.stdout.splitlines()[-2:] == ["web1: Downgraded nginx to 1.", "The symptom has ended."]
+    assert "is held back" in result.stderr
+
+
 def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestClient) -> None:
     node.monday("openssl")
     guest = f"/console/guests/{node.http.get('/api/proxmox/guests?vmid=100').json()['items'][0]['id']}"
