@@ -32,6 +32,8 @@ PROBES = [
     Probe(kind="command", argv=["sh", "-c", "echo loud; echo louder >&2"]),
     Probe(kind="services"),
 ]
+#: Five, one that opens the observation period, and one more if the period of an earlier patch is still open.
+WITH_PROBES = 7
 CONTAINER = pytest.param("container", marks=pytest.mark.lxc)
 #: Outside a container, the health check would miss the ports of other tests that end meanwhile.
 only_in_container = pytest.mark.parametrize("post", [CONTAINER], indirect=True)
@@ -114,10 +116,10 @@ def test_apply_takes_three_pct_calls(post: Post) -> None:
 
 
 @only_in_container
-def test_apply_takes_at_most_five_pct_calls_with_any_number_of_probes(post: Post) -> None:
+def test_apply_takes_at_most_seven_pct_calls_with_any_number_of_probes(post: Post) -> None:
     result = post.go(Plan(probes=PROBES))
     assert result.outcome == "ok", result.reason
-    assert post.calls <= 5
+    assert post.calls <= WITH_PROBES
     assert result.report is not None
     assert [one.healthy for one in result.report.probes] == [True] * 10
 
@@ -128,7 +130,7 @@ def test_each_hook_adds_at_most_two_pct_calls(post: Post) -> None:
         Plan(probes=PROBES, hooks=[hook("pre"), hook("post", "echo tail >&2; exit 3", on_failure="ignore")])
     )
     assert result.outcome == "ok", result.reason
-    assert post.calls <= 5 + 2 * 2
+    assert post.calls <= WITH_PROBES + 2 * 2
     assert result.report is not None
     told = [(one.outcome, one.exit_code, one.tail) for one in result.report.hooks]
     assert told == [("ok", 0, "said"), ("failed", 3, "tail")]
