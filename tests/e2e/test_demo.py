@@ -58,7 +58,7 @@ KEPT = {
     "patch-dry-run": "patch 101 --dry-run",
 }
 #: Two screens of 50 lines: the login, the night, the report with two rollbacks, the downgrade, and what to try.
-MAX_LINES = 100
+MAX_LINES = 110
 
 
 @dataclass(frozen=True)

@@ -34,7 +34,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
         outlook=" ".join(_outlook(first)),
         next_step=(
             f"If you repair it by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
-            f"If it is fine as it is, run 'nanny-ops patch {named} --accept-loss'."
+            f"If it is fine as it is, 'nanny-ops patch {named} --accept-loss' accepts that and patches it now."
         ),
     )
 
