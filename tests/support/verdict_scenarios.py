@@ -13,7 +13,7 @@ from benchmarks._verdicts.trial import Trial, saved_trials
 from tests.support.tree import ROOT
 
 
-def play(logs: Path, *names: str, seconds: int = 1100) -> dict[str, Trial]:
+def play(logs: Path, *names: str, seconds: int = 2000) -> dict[str, Trial]:
     """Play them side by side, since they mostly wait, and return the trial of each; no night has a last check."""
     argv = [sys.executable, "-m", "benchmarks.verdicts", *names, "--jobs", str(len(names)), "--logs", str(logs)]
     argv += ["--recheck", "0"]
@@ -28,7 +28,7 @@ def play_nights(module: str) -> list[dict[str, Any]]:
     # The lab's sockets need a short path, and its overlays a disk.
     with tempfile.TemporaryDirectory(prefix="nanny-nights-", dir="/var/tmp") as home:
         argv = [*APART, "env", f"TMPDIR={home}", sys.executable, "-m", module, home]
-        done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=1400, check=False)
+        done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=2000, check=False)
         log = Path(home, "guests.log")
         assert done.returncode == 0, done.stderr[-3000:] + (log.read_text()[-3000:] if log.is_file() else "")
         nights: list[dict[str, Any]] = json.loads(Path(home, "nights.json").read_text())

@@ -187,7 +187,7 @@ def _explanations(events: Events, new_errors: Sequence[Events]) -> list[str]:
 def _sentences(before: Counts, events: Events) -> tuple[str, str]:
     counts, subject = events.counts, events.subject
     service = events.owner or f"the program behind {events.log}"
-    times, total = "once" if counts.bad == 1 else f"{counts.bad} times", counts.good + counts.bad
+    times, total = "once" if counts.bad == 1 else counted(counts.bad, "time"), counts.good + counts.bad
     share = f"{counts.bad} of {total}"
     status = f", last with status {events.quote[-3:]}" if "/" in subject else ""
     job = f"The job {subject}"

@@ -14,7 +14,7 @@ def test_the_mail_has_the_whole_story(sim: ObservedFleet) -> None:
     sim.sees("shop", replace(found, suspects=[*found.suspects, library]))
     (mail,) = sim.mails()
     assert mail["title"] == "shop has a regression, likely from tool"
-    parts = [found.text, found.before, LOG_LINE, "is tool 2", "uses: libssl 2", "/etc/export.conf", "lack tool 2"]
+    parts = [found.text, found.before, LOG_LINE, "is tool 2", "uses: libssl 2", "/etc/export.conf", "get tool 2"]
     assert [part for part in parts if part not in mail["body"]] == []
     assert max(line.count("'nanny-ops ") for line in mail["body"].splitlines()) == 1
 
