@@ -110,7 +110,7 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
     """Return which pending updates are held back and by whom, by the id of a guest or of a host's agent."""
     found: dict[str, str] = {}
     for team_id in teams:
-        if not (targets := _by_target(tx, team_id, now)):
+        if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
             continue
         patterns = {item.package for _, held in targets.values() for item in held}
         names = [name for name in package_store.names(tx, team_id) if first_match(name, patterns)]
@@ -190,11 +190,15 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
     )
 
 
-def _by_target(tx: Tx, team_id: str, now: datetime) -> dict[str, tuple[Candidate, list[PackageException]]]:
+def _by_target(
+    tx: Tx, team_id: str, now: datetime, *, only_pending_suspects: bool = False
+) -> dict[str, tuple[Candidate, list[PackageException]]]:
     found: dict[str, tuple[Candidate, list[PackageException]]] = {}
     for suspect in held_suspects.of_teams(tx, [team_id]):
         shown = _of_suspect(suspect)
         for target in suspect.targets.values():
+            if only_pending_suspects and target.place in suspect.not_pending:
+                continue
             found.setdefault(_key(target), (target, []))[1].append(shown)
     rows = [(row, of_user(tx, row, now)) for row in hold_store.active(tx, team_id, now)]
     for target in selection.all_candidates(tx, team_id) if rows else ():

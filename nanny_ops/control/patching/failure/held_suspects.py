@@ -27,6 +27,8 @@ class HeldSuspect:
     version: str
     broken: list[FailureHistory]
     targets: dict[Place, Candidate] = field(default_factory=dict)
+    #: Those of them that are broken, and on which the version is not pending.
+    not_pending: set[Place] = field(default_factory=set)
     #: The target on which an admin has undone the version. Each such target has a hold of its own.
     undone_on: Place | None = None
     #: When each guest tries an application again whose new releases cannot be looked up.
@@ -62,10 +64,8 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
     for target in selection.all_candidates(tx, team_id):
         if target.guest is not None and (target.guest.gone_at is not None or target.guest.template):
             continue
-        versions = [*suspects.packages(target.place), *suspects.applications(target.place)]
-        if images := suspects.images(target.place):
-            versions += _offered_images(tx, target.place, images)
-        own = suspects.of(target.place)
+        pending = _pending(tx, suspects, target.place)
+        own, versions = suspects.of(target.place), list(pending)
         if own.damage:  # it may still have these installed, and does not get them again after a rollback
             versions += [version for version in suspects.own_held(target.place) if version not in versions]
         for version in [*versions, *suspects.of_broken(target.place)]:
@@ -75,9 +75,18 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
             held = found.setdefault((version, held.undone_on), held)
             if version in versions:
                 held.targets[target.place] = target
+                if version not in pending:
+                    held.not_pending.add(target.place)
                 if retry_at := suspects.retry_at(target.place, version):
                     held.retries.append(retry_at)
     return list(found.values())
+
+
+def _pending(tx: Tx, suspects: Suspects, place: Place) -> list[Version]:
+    versions = [*suspects.packages(place), *suspects.applications(place)]
+    if images := suspects.images(place):
+        versions += _offered_images(tx, place, images)
+    return versions
 
 
 def _offered_images(tx: Tx, place: Place, suspects: Collection[Version]) -> Iterator[Version]:
