@@ -13,6 +13,7 @@ from multiprocessing import get_context
 from pathlib import Path
 
 from benchmarks._figures import Figure, show
+from tests.fakes.night.fleet import draw_fleet
 from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, Verdict
 from tests.fakes.night.play import Played, play
 from tests.fakes.night.scenario import Scenario, draw, draw_series, draw_untidy
@@ -68,6 +69,26 @@ def figures_of(plays: list[Played]) -> list[Figure]:
     ]
 
 
+def figures_of_fleet(played: Played) -> list[Figure]:
+    """Return how long the night of a large cluster takes; the end of the window excuses no guest there."""
+    scenario = played.scenario
+    behind = [name for name, pending in played.pending.items() if len(pending) > (1 if name in scenario.harms else 0)]
+    return [
+        Figure("guests", len(scenario.guests), ""),
+        Figure("guests that met a harmful update", len(played.damaged), "guests"),
+        Figure("guests that lack a harmless update", len(behind), "guests", 0),
+        Figure("simulated time until the report", played.seconds / 60, "min", scenario.window_seconds / 60),
+        *promises_of([played], "nights"),
+        Figure("CPU time", sum(os.times()[:4]), "s"),
+    ]
+
+
+def print_broken(played: Played) -> None:
+    """Print the findings that break a promise, and the first crash."""
+    for line in (*played.broken, *played.crashes[:1]):
+        print(f"{kind_of(played.scenario)}, seed {played.scenario.seed}: {line}", file=sys.stderr)
+
+
 def on_release(commit: str, arguments: list[str]) -> int:
     """Run this benchmark on the product of a commit, with the present lab and simulation."""
     archive = subprocess.run(["git", "archive", commit, "nanny_ops"], cwd=ROOT, capture_output=True, check=True).stdout
@@ -86,6 +107,8 @@ def main() -> int:
     parser.add_argument("--nights", type=int, default=1000, help="single nights with faults")
     parser.add_argument("--series", type=int, default=200, help="series of nights with an admin's acts between them")
     parser.add_argument("--untidy", type=int, default=200, help="nights of guests with peculiarities and many updates")
+    parser.add_argument("--guests", type=int, help="instead, play one night of so many guests on ten nodes")
+    parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")
@@ -96,6 +119,11 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.release:
         return on_release(arguments.release, sys.argv[1:])
+    if arguments.guests:
+        scenario = draw_fleet(arguments.first_seed, arguments.guests, is_shared=arguments.shared_storage)
+        played = play(scenario, next_night=False)
+        print_broken(played)
+        return show(figures_of_fleet(played), arguments.json)
     told = [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]
     told += map(draw_untidy, arguments.untidy_story or ())
     if told:
@@ -108,8 +136,7 @@ def main() -> int:
     plays = []
     for played in play_all(scenarios, arguments.jobs):
         plays.append(played)
-        for line in (*played.broken, *played.crashes[:1]):
-            print(f"{kind_of(played.scenario)}, seed {played.scenario.seed}: {line}", file=sys.stderr)
+        print_broken(played)
     return show(figures_of(plays), arguments.json)
 
 

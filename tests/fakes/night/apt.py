@@ -125,7 +125,7 @@ class Apt:
         self._exit(0, "", plan)
 
     async def _download(self, plan: list[str]) -> None:
-        await asyncio.sleep(DOWNLOAD)
+        await asyncio.sleep(max(DOWNLOAD, self.guest.patch_seconds - REFRESH - 2 * PER_PACKAGE * len(plan)))
         if self.guest.resolves():
             return
         for name in plan:

@@ -27,9 +27,9 @@ from nanny_ops.lab.pve.state.storage import Storage, Volume
 from nanny_ops.lab.pve.state.task import Tasks
 from nanny_ops.machine.proxmox.client import translate
 from tests.fakes.night import application
-from tests.fakes.night.guest import DAILY, MODULES, NETWORK, NEW, OLD, Harm, Inside, Trait
+from tests.fakes.night.guest import DAILY, MODULES, NETWORK, NEW, OLD, Harm, Inside, Trait, address_of
 from tests.fakes.night.health import RESOLVER
-from tests.fakes.night.scenario import GUESTS, NODES, SHARED, THIN, Scenario
+from tests.fakes.night.scenario import SHARED, THIN, Scenario
 from tests.fakes.night.shell import Shell
 from tests.fakes.night.stage import Stage
 from tests.unit.lab.pve.pretended import ADMIN, rights
@@ -45,7 +45,7 @@ _HA_MANAGER = "HA manager"
 
 
 class NightCluster:
-    """Three nodes, each with a thin pool, and shared storages for disks and for backups."""
+    """Nodes, each with a thin pool, and shared storages for disks and for backups."""
 
     #: For the lab's tasks, which take as long as real ones.
     factor = 1.0
@@ -62,7 +62,10 @@ class NightCluster:
         #: How many faults keep names from being resolved.
         self.dns_faults = 0
         booted = self._clock() - 2 * UPTIME
-        nodes = {name: Node(name, number, f"192.0.2.{number}", booted=booted) for number, name in enumerate(NODES, 1)}
+        nodes = {
+            name: Node(name, number, f"192.0.2.{number}", booted=booted)
+            for number, name in enumerate(scenario.nodes, 1)
+        }
         self._files = _Files(self._clock)
         self.state = Cluster("night", RELEASE, nodes, _Power(stage.seconds, cluster=self), self._files)
         self.state.storages[THIN] = Storage(THIN, "lvmthin", path="", content=("rootdir", "images"))
@@ -85,7 +88,7 @@ class NightCluster:
         """Let a folder be ``/etc/pve`` of a node."""
         (folder / "local").symlink_to(f"nodes/{node}")
         tree = ConfTree(folder)
-        tree.write_members(self.state.name, NODES, quorate=True)
+        tree.write_members(self.state.name, self.scenario.nodes, quorate=True)
         self._files.trees.append(tree)
         for guest in self.state.list_guests():
             self._files.write(guest)
@@ -104,6 +107,7 @@ class NightCluster:
         """Give a guest of Proxmox VE its inside, with the oldest version of each package."""
         guest = Inside(self.stage, entry, label, service, self._offered, harm, self.resolves)
         guest.has_old_versions = self.scenario.has_old_versions
+        guest.patch_seconds = self.scenario.patch_seconds
         guest.disk.machine_id = "5e" * 16 if self.scenario.shares_machine_id else self.new_machine_id()
         if self.scenario.offers_services:
             self._offered.setdefault(guest.package, NEW)
@@ -161,9 +165,9 @@ class NightCluster:
             self.stage.spawn("task", work)
 
     def _add_guests(self, scenario: Scenario) -> None:
-        resolver = next(f"192.0.2.{plan.vmid}" for plan in GUESTS if plan.name == RESOLVER)
-        for plan in (plan for plan in GUESTS if plan.name in scenario.guests):
-            address = f"192.0.2.{plan.vmid}"
+        resolver = next(address_of(plan.vmid) for plan in scenario.plans if plan.name == RESOLVER)
+        for plan in (plan for plan in scenario.plans if plan.name in scenario.guests):
+            address = address_of(plan.vmid)
             storage = "local" if plan.name in scenario.without_snapshots else plan.storage
             entry = draft(plan.vmid, plan.kind, plan.node, plan.name, storage=storage, address=address, onboot=1)
             identity.make_unique(plan.kind, entry.conf, self._random)

@@ -21,6 +21,11 @@ BAD_MODULE, NETWORK = "libexpat", "ifupdown"
 BOOT = {"lxc": 4.0, "qemu": 25.0}
 
 
+def address_of(vmid: int) -> str:
+    """Return the address of a guest; those of a large cluster are in the range that is reserved for benchmarks."""
+    return f"192.0.2.{vmid}" if vmid < 255 else f"198.18.{vmid // 250}.{vmid % 250 + 1}"
+
+
 class Harm(StrEnum):
     """What the new version of one package does to one guest."""
 
@@ -127,6 +132,8 @@ class Inside:
     resolves: Callable[[], bool]
     #: Whether apt can still get the versions that it has replaced.
     has_old_versions: bool = False
+    #: Seconds for which a script that installs runs at least.
+    patch_seconds: float = 0.0
     disk: Disk = field(init=False)
     snapshots: dict[str, Snapshot] = field(default_factory=dict)
     files: dict[str, bytes] = field(default_factory=dict)
@@ -195,7 +202,7 @@ class Inside:
 
     @property
     def address(self) -> str:
-        return f"192.0.2.{self.entry.vmid}"
+        return address_of(self.entry.vmid)
 
     @property
     def unit(self) -> str:

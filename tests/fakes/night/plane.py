@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import suppress
 from datetime import datetime, timedelta
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -33,7 +34,6 @@ from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.operation import OPEN
 from tests.fakes.night import database
-from tests.fakes.night.scenario import NODES
 from tests.fakes.night.stage import Stage
 
 TEAM = team_store.DEFAULT
@@ -49,13 +49,16 @@ Sweep = Callable[[], Awaitable[None]]
 class Plane:
     """One control plane, which can be killed and started again."""
 
-    def __init__(self, stage: Stage, home: Path) -> None:
+    def __init__(self, stage: Stage, home: Path, nodes: Collection[str]) -> None:
         self.stage = stage
+        self._nodes = nodes
         self.database = database.empty()
         self.database.on_commit = self._on_commit
         # The checks for updates are ordered by the play, and no investigation is simulated.
         self.settings = Settings(data_dir=home, survey_hours=0, investigation_after_patch="off")
         self.mails: list[Message] = []
+        #: When the last report was sent, in the seconds of the stage.
+        self.reported_at = inf
         #: Set while it runs.
         self.is_up = asyncio.Event()
         #: What gets the events of each agent.
@@ -75,7 +78,7 @@ class Plane:
         """Order the daily check of each guest."""
 
         def write(tx: Tx) -> None:
-            agents = agent_store.get_many(tx, NODES)
+            agents = agent_store.get_many(tx, self._nodes)
             due = []
             for guest in guests:
                 agent = agents[guest.node]
@@ -109,11 +112,13 @@ class Plane:
     async def send(self, endpoint: Endpoint, message: Message, now: datetime) -> None:
         del endpoint, now
         self.mails.append(message)
+        if message.type == "digest":
+            self.reported_at = self.stage.seconds()
         self.stage.tell(f"MAIL ({message.severity}) {message.title}\n" + message.body.replace("\n\n", "\n"))
 
     def _enroll(self, tx: Tx) -> None:
         now = self.stage.plane_time()
-        for node in NODES:
+        for node in self._nodes:
             system = ("debian", "debian", "13", "", "", "linux")
             more: dict[str, Any] = {"last_seen": now, "features": list(ANNOUNCED)}
             agent_store.add(tx, agent_store.Agent(node, TEAM, node, *system, [], "active", now, **more))

@@ -26,7 +26,7 @@ from tests.fakes.night.judge import BROKEN, Finding, Morning
 from tests.fakes.night.node import READING, Node
 from tests.fakes.night.plane import Plane
 from tests.fakes.night.programs import NodePrograms
-from tests.fakes.night.scenario import NODES, Scenario
+from tests.fakes.night.scenario import Scenario
 from tests.fakes.night.shell import done
 from tests.fakes.night.stage import EVENING, Stage, where
 
@@ -53,6 +53,8 @@ class Played:
     story: list[str]
     #: The updates that each guest lacks in the end.
     pending: dict[str, list[str]]
+    #: Seconds from the opening of the first window to the last report.
+    seconds: float
 
     @property
     def broken(self) -> list[Finding]:
@@ -84,7 +86,7 @@ class _Night:
         self.home = home
         self.stage = Stage(Random(f"night {scenario.seed}"))
         self.cluster = NightCluster(self.stage, scenario)
-        self.plane = Plane(self.stage, home)
+        self.plane = Plane(self.stage, home, scenario.nodes)
         self.nodes: dict[str, Node] = {}
         self.faults = Faults(self.cluster, self.plane, self.nodes)
         self.admin = Admin(self.cluster, self.plane)
@@ -95,7 +97,7 @@ class _Night:
         self._read = 0
 
     async def play(self, *, next_night: bool) -> Played:
-        for name in NODES:
+        for name in self.scenario.nodes:
             self.nodes[name] = Node(name, self.home / name, self.cluster, self.plane)
         if self.scenario.days:
             await self._series()
@@ -104,7 +106,15 @@ class _Night:
         stage, struck = self.stage, self.faults.struck
         pending = {guest.label: guest.pending() for guest in self.cluster.everyone}
         return Played(
-            self.scenario, self.nights, struck, self._damaged(), self.findings, stage.crashes, stage.story, pending
+            self.scenario,
+            self.nights,
+            struck,
+            self._damaged(),
+            self.findings,
+            stage.crashes,
+            stage.story,
+            pending,
+            self.plane.reported_at - EVENING,
         )
 
     async def _faulty_night(self, *, next_night: bool) -> None:

@@ -110,6 +110,11 @@ class Scenario:
     window_seconds: int = careful.NIGHT_SECONDS
     #: Whether the schedule has the careful defaults of 0.5.0, which allow one rollback in a run.
     has_old_terms: bool = False
+    nodes: tuple[str, ...] = NODES
+    #: The guests among which ``guests`` chooses.
+    plans: tuple[GuestPlan, ...] = field(default=GUESTS, repr=False)
+    #: Seconds for which a script that installs runs at least.
+    patch_seconds: float = 0.0
 
     @property
     def has_updaters(self) -> bool:
