@@ -44,6 +44,8 @@ class Target:
     claim: str = ""
     last_sent_at: datetime | None = None
     last_error: str = ""
+    #: Whether it may leave an event to the report of a run; false for a target that was added before 0.7.0.
+    awaits_report: bool = False
 
 
 @dataclass(frozen=True)

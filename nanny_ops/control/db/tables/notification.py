@@ -12,6 +12,7 @@ from sqlalchemy import (
     Table,
     Text,
     UniqueConstraint,
+    false,
 )
 
 from nanny_ops.control.db.columns import Id, Instant, Sequence, metadata, team
@@ -36,6 +37,7 @@ notification_targets = Table(
     Column("claim", String(32), nullable=False),
     Column("last_sent_at", Instant),
     Column("last_error", Text, nullable=False),
+    Column("awaits_report", Boolean, nullable=False, server_default=false()),
     UniqueConstraint("team_id", "name"),
 )
 

@@ -43,6 +43,9 @@ tested_sets = Table(
     Column("held", JSON, nullable=False),
     Column("added", JSON, nullable=False),
     Column("images", JSON(none_as_null=True)),
+    Column("ordered_at", Instant, nullable=False, server_default="0"),
+    Column("deferred", JSON(none_as_null=True)),
+    Column("own", JSON(none_as_null=True)),
 )
 
 #: The tags of container images that a team's guests run; see ``applications.store.Tag``.
