@@ -366,6 +366,7 @@ packages = Table(
     partial_index(
         "ix_packages_waiting", "team_id", "target", "agent_id", "installed", "security", where="installed != candidate"
     ),
+    partial_index("ix_packages_left", "team_id", "left_because", where="installed != candidate"),
 )
 
 events = Table(

@@ -7,7 +7,6 @@ from datetime import datetime
 from typing import Any
 
 import pytest
-from sqlalchemy import Engine, event
 
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.agents import enrollment
@@ -19,6 +18,7 @@ from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.enrollment import DeviceAuthStart
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.text.clock import SECOND
+from tests.support.query_plan import plan_of
 
 
 @pytest.fixture
@@ -148,15 +148,5 @@ async def test_the_beginning_of_an_id_finds_it(database: Database, now: datetime
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_page_of_all_kinds_does_not_read_every_order(database: Database) -> None:
-    statements: list[tuple[str, Any]] = []
-
-    def note(_connection: Any, _cursor: Any, statement: str, parameters: Any, *_more: Any) -> None:
-        statements.append((statement, parameters))
-
-    event.listen(Engine, "before_cursor_execute", note)
-    database.read_now(lambda tx: order_store.page(tx, None, [team_store.DEFAULT], 50, 0))
-    event.remove(Engine, "before_cursor_execute", note)
-    [page] = [(statement, parameters) for statement, parameters in statements if "LIMIT" in statement]
-    with database.engine.connect() as connection:
-        plan = connection.exec_driver_sql(f"EXPLAIN QUERY PLAN {page[0]}", page[1]).all()
-    assert "ix_operations_team_id_created_at" in str(plan)
+    plan = plan_of(database, lambda tx: order_store.page(tx, None, [team_store.DEFAULT], 50, 0), "LIMIT")
+    assert "ix_operations_team_id_created_at" in plan
