@@ -34,6 +34,8 @@ class MaintenanceOptions:
     restart_containers: bool = False
     #: Allow disks on local storage to be copied to another node and back.
     with_local_disks: bool = False
+    #: Remove the snapshot of a good patch early where it keeps a guest from moving; a careful schedule has this.
+    remove_snapshots: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False
     #: Let a cluster that cannot spare a vote, as one of two nodes, lose quorum during each reboot; refused with HA.
@@ -74,6 +76,8 @@ class GuestPlacement:
     method: Method
     target: str = ""
     local_disks: list[str] = field(default_factory=list)
+    #: The snapshots of good patches that are still to be removed before it moves.
+    snapshots_to_remove: list[str] = field(default_factory=list)
     #: Memory and local disks that a migration copies.
     transfer_bytes: int = 0
     #: The node on which it was last seen; empty if it was destroyed.

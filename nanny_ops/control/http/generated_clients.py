@@ -54,7 +54,7 @@ def _careful_records(schema: Schema, schemas: dict[str, Schema], *, is_part: boo
 def _leave_to_careful(record: Schema) -> None:
     """Let a client leave out the fields that ``careful`` fills in; a value that is sent counts as the user's choice."""
     filled = careful.schedule({})
-    for name in record["properties"].keys() & {*filled, *filled["policy"]}:
+    for name in record["properties"].keys() & {*filled, *filled["policy"], *careful.MAINTENANCE}:
         field = record["properties"][name]
         if "default" in field:
             field[PLAIN_DEFAULT] = field.pop("default")

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from nanny_ops.control.fleet import own_machine, selection
 from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
@@ -56,7 +57,8 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     """Plan for the guests that run on the node; once it is drained, what was planned for the others still counts."""
     outdated, interrupted = maintenance_order.is_outdated(run, node), run.progress.interrupted
     rebooting = run.request.reboot != "never"
-    placements, gates = maintenance_plan.place(reading, run.request, outdated=outdated, rebooting=rebooting)
+    own = own_snapshots.choose(run, node, reading)
+    placements, gates = maintenance_plan.place(reading, run.request, outdated=outdated, rebooting=rebooting, own=own)
     if not node.drained:
         node.guests, node.kept_stopped, node.notes = [], [], []
     away = [guest for guest in node.guests if guest.location != node.name]
@@ -77,7 +79,7 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     ):
         node.notes.append(maintenance_plan.QUORUM_LOSS)
     own_notes, stranded = _control_plane(run, node, reading)
-    node.notes = [*dict.fromkeys([*node.notes, *own_notes, *_forecast(run, node)])]
+    node.notes = [*dict.fromkeys([*node.notes, *own_notes, *own_snapshots.notes(run, node), *_forecast(run, node)])]
     gates[-1] = maintenance_plan.join(gates[-1], gate("guests", stranded, "failed"))
     node.estimate_seconds = maintenance_order.remaining_seconds(run, node)
     try:

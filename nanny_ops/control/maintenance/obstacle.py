@@ -30,17 +30,26 @@ class Shortfall(NamedTuple):
     may_pass: bool = False
 
 
-def obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool) -> tuple[str, str]:
-    """Return why a guest may move to no node, as in "has local disks", and what would help; both may be empty."""
+def obstacle(
+    guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool, is_removable: bool = False
+) -> tuple[str, str]:
+    """Return why a guest may move to no node, as in "has local disks", and what would help; both may be empty.
+
+    ``is_removable`` says that all snapshots in its way are such as the option ``remove_snapshots`` removes.
+    """
     if standalone:
         return "has no other node", ""
     if refusal := next(_refusals(guest), ""):
         return refusal, ""
     causes, flags, remedies = list[str](), list[str](), list[str]()
-    if names := _snapshots_in_the_way(guest):
+    names = snapshots_in_the_way(guest)
+    if names and not (is_removable and options.remove_snapshots):
         listed = ", ".join(names[:NAMED]) + (", ..." if len(names) > NAMED else "")
         causes.append(f"has snapshots on local disks ({listed})")
-        remedies.append(_removal(guest, names))
+        if is_removable:
+            flags.append("--remove-snapshots")
+        else:
+            remedies.append(_removal(guest, names))
     if guest.kind == "lxc" and not options.restart_containers:
         causes.append("moves only by a restart")
         flags.append("--restart-containers")
@@ -50,11 +59,19 @@ def obstacle(guest: DrainGuest, options: MaintenanceOptions, *, standalone: bool
     return " and ".join(causes), " and ".join([*remedies, *([f"use {' '.join(flags)}"] if flags else [])])
 
 
-def is_held_by_our_snapshots(guest: DrainGuest) -> bool:
-    """Return whether snapshots of earlier patches keep a guest from moving, and Proxmox VE has no other objection."""
-    if any(_refusals(guest)):
-        return False
-    return any(name.startswith(PREFIX) for name in _snapshots_in_the_way(guest))
+def snapshots_in_the_way(guest: DrainGuest) -> list[str]:
+    """Return the names of the snapshots with which Proxmox VE would not migrate a guest."""
+
+    def moves(disk: DrainDisk) -> bool:
+        is_replicated = bool(guest.replicas) and disk.replicate
+        return takes_snapshots_along(guest.kind, disk.storage_type, is_replicated=is_replicated)
+
+    return sorted({name for disk in local_disks(guest) if not moves(disk) for name in disk.snapshots})
+
+
+def takes_snapshots_along(kind: str, storage_type: str, *, is_replicated: bool) -> bool:
+    """Return whether a local disk migrates with its snapshots; that of a running VM does only by replication."""
+    return storage_type in WITH_SNAPSHOTS if kind == "lxc" else is_replicated
 
 
 def shortfall(guest: DrainGuest, peer: DrainPeer) -> Shortfall | None:
@@ -116,15 +133,6 @@ def _refusals(guest: DrainGuest) -> Iterator[str]:
             yield f"has a disk on {disk.storage}, whose type {disk.storage_type} Proxmox VE does not copy"
         if (owner := _OWNER.search(disk.volume)) and int(owner[1]) != guest.vmid:
             yield f"uses a local disk of guest {owner[1]} ({disk.volume})"
-
-
-def _snapshots_in_the_way(guest: DrainGuest) -> list[str]:
-    """Return them; a running VM takes snapshots along only by replication."""
-
-    def moves(disk: DrainDisk) -> bool:
-        return disk.storage_type in WITH_SNAPSHOTS if guest.kind == "lxc" else bool(guest.replicas) and disk.replicate
-
-    return sorted({name for disk in local_disks(guest) if not moves(disk) for name in disk.snapshots})
 
 
 def _removal(guest: DrainGuest, names: list[str]) -> str:

@@ -1,13 +1,12 @@
 """Decide from a reading where the guests of a node go, and which gates are closed."""
 
 from collections.abc import Collection
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 
 from nanny_ops.control.maintenance.obstacle import (
     Shortfall,
     describe_failure,
     free_memory,
-    is_held_by_our_snapshots,
     local_disks,
     may_recover,
     obstacle,
@@ -27,14 +26,18 @@ OUTDATED = (
     "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
 )
 LEFT_OVER = "An earlier maintenance has not restored this node; the next one that drains it undoes what is left of"
-KEEP_NO_SNAPSHOT = (
-    "Guests that are patched with --snapshot-keep 0 keep no snapshot after a successful patch, so that none blocks a "
-    "scheduled maintenance."
-)
 QUORUM_LOSS = (
     "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
     "backed up. If this node does not come back, that lasts until you run 'pvecm expected 1' there."
 )
+
+
+@dataclass(frozen=True)
+class OwnSnapshots:
+    """By VMID: the snapshots that may be removed so that a guest can move, and why those of other guests stay."""
+
+    removable: dict[int, list[str]] = field(default_factory=dict)
+    kept: dict[int, str] = field(default_factory=dict)
 
 
 def cluster_gates(reading: ClusterReading, *, rebooting: bool = True, allow_quorum_loss: bool = False) -> list[Gate]:
@@ -57,7 +60,12 @@ def started_by_boot(reading: ClusterReading, interrupted: Collection[int] = ()) 
 
 
 def place(
-    reading: ClusterReading, options: MaintenanceOptions, *, outdated: bool = False, rebooting: bool = False
+    reading: ClusterReading,
+    options: MaintenanceOptions,
+    *,
+    outdated: bool = False,
+    rebooting: bool = False,
+    own: OwnSnapshots | None = None,
 ) -> tuple[list[GuestPlacement], list[Gate]]:
     """Return a placement for each running guest, and the gates ``room`` and ``guests``.
 
@@ -66,15 +74,20 @@ def place(
     """
     peers = {peer.name: peer for peer in reading.peers}
     placements, no_capacity, tied = list[GuestPlacement](), list[str](), list[str]()
-    standalone = reading.votes is None
+    standalone, own = reading.votes is None, own or OwnSnapshots()
     for bundle in _bundles(reading):
-        causes = {guest.vmid: obstacle(guest, options, standalone=standalone) for guest in bundle}
+        causes = {
+            guest.vmid: obstacle(guest, options, standalone=standalone, is_removable=guest.vmid in own.removable)
+            for guest in bundle
+        }
         stuck = next((vmid for vmid, (cause, _) in causes.items() if cause), None)
         tried = {name: _try(bundle, peer, reading) for name, peer in peers.items()}
         if stuck is None and (fitting := [name for name, (_, lack) in tried.items() if not lack]):
             best = max(fitting, key=lambda name: _rank(bundle[0], peers[name]))
             peers[best] = tried[best][0]
-            placements += [_placement(guest, _method(guest), target=best) for guest in bundle]
+            for guest in bundle:
+                placement = _placement(guest, _method(guest), target=best)
+                placements.append(replace(placement, snapshots_to_remove=own.removable.get(guest.vmid, [])))
             continue
         for guest in bundle:
             # An outdated agent leaves HA guests to the manager, which moves them whatever the options say.
@@ -86,6 +99,8 @@ def place(
             else:
                 text = f"It {cause or f'must share its node with guest {stuck}, which cannot move'}"
             reason = f"{text}." if stays else f"{text}; {_remedies(remedy, may_stay=may_stay)}."
+            if guest.vmid in own.kept and not standalone:
+                reason += f" No maintenance removes its snapshots: {own.kept[guest.vmid]}"
             placements.append(_placement(guest, "stay" if stays else "blocked", reason=reason))
             if not stays:
                 (no_capacity if stuck is None and _may_pass(tried, reading) else tied).append(
@@ -133,10 +148,6 @@ def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
         found.append("The rebalancing of HA is off meanwhile.")
     if reading.left_over:
         found.append(f"{LEFT_OVER}: {', '.join(reading.left_over)}.")
-    blocked = [guest for guest in running_here(reading) if methods.get(guest.vmid) == "blocked"]
-    is_cluster = reading.votes is not None
-    if is_cluster and any(is_held_by_our_snapshots(guest) for guest in blocked):
-        found.append(KEEP_NO_SNAPSHOT)
     return found
 
 

@@ -43,7 +43,7 @@ class MaintenanceRun:
         return order_store.get(self.tx, child_id, None, [self.order.team_id]) if child_id else None
 
     def withdraw_child(self, reason: str) -> None:
-        """Cancel the current step, unless it is a patch, reboot or restoration that has begun.
+        """Cancel the current step, unless it is a removal, patch, reboot or restoration that has begun.
 
         A cancelled evacuation finishes its running migrations, and holds the node's lease until then.
         """
@@ -62,6 +62,7 @@ class MaintenanceRun:
     def go(self, node: MaintenanceNode, step: NodeStep) -> None:
         """Make a step the next one of a node."""
         node.step, self.progress.child_id, self.progress.retry_at = step, "", EPOCH
+        self.progress.removals = []
 
     def set_state(self, state: MaintenanceState, event: str, reason: str) -> None:
         """Change the state; a cluster in which nothing is changed is released."""
@@ -84,6 +85,7 @@ class MaintenanceRun:
         self.judge(node)
         progress = self.progress
         progress.scope, progress.child_id, progress.interrupted = "", "", []
+        progress.removals, progress.failed_removals = [], {}
         progress.waiting_since, progress.retry_at, progress.start = None, EPOCH, ""
         self.emit("node_done", node, node_state=state, reason=reason)
 

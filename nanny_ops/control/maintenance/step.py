@@ -3,7 +3,8 @@
     plan (all nodes), then for each node:
     scan, check, evacuate, confirm, patch, [confirm, reboot], settle, restore, verify
 
-The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates.
+The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates. If snapshots have to be
+removed, the step check orders that once its gates are open, and then reads the cluster again.
 """
 
 from collections.abc import Mapping
@@ -12,7 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from nanny_ops.control.maintenance import guest, member
+from nanny_ops.control.maintenance import guest, member, own_snapshots
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
@@ -87,6 +88,7 @@ def advance(run: MaintenanceRun) -> datetime | None:
 def rewind(run: MaintenanceRun) -> None:
     """Prepare a paused or halted maintenance to continue: old readings are dropped, and a failed step is repeated."""
     node, child = run.node, run.child()
+    run.progress.removals, run.progress.failed_removals = [], {}
     if node is None or (child is not None and child.status in OPEN):
         return
     # A late result may show success; a failure during a pause has not been reported yet.
@@ -120,7 +122,10 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     if node.step == "check" and (reason := member.busy_reason(run, node) or _hold_cluster(run, node)):
         run.reason = f"{node.name}: waiting. {reason}"
         return run.now + 3 * MIN_RETRY
-    _place(run, node, latest)
+    if run.progress.removals:
+        _place_removal(run, node)
+    else:
+        _place(run, node, latest)
     return None
 
 
@@ -154,6 +159,25 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
         run.emit("step", node, operation_id=child.id)
 
 
+def _place_removal(run: MaintenanceRun, node: MaintenanceNode) -> None:
+    vmid = run.progress.removals.pop(0)
+    placement = next(guest for guest in node.guests if guest.vmid == vmid)
+    if child := own_snapshots.draft(run, node, placement, run.now + MAX_READING_AGE):
+        run.progress.child_id = lifecycle.create(run.tx, child).id
+        run.reason = f"{node.name}: removing the snapshots of guest {vmid}."
+    else:
+        run.go(node, "check")
+        _wait(run, node, f"The snapshots of guest {vmid} cannot be removed at the moment.")
+
+
+def _handle_removal(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
+    """Go on with the next guest; after a failure the other snapshots stay until a new plan has passed the gates."""
+    run.progress.child_id, run.progress.waiting_since = "", None
+    if child.outcome not in GOOD:
+        run.progress.failed_removals[str(child.vmid)] = child.reason or f"{child.id} ended as {child.outcome}."
+        run.go(node, "check")
+
+
 def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
     action = child.spec.action
@@ -171,6 +195,8 @@ def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrde
         run.progress.waiting_since = run.progress.waiting_since or child.created_at
         run.go(node, GUARDS.get(node.step, node.step))
         _wait(run, node, child.reason)
+    elif child.kind == "prune":
+        _handle_removal(run, node, child)
     elif action == "check" and child.outcome in GOOD:
         _handle_reading(run, node, child)
     elif child.outcome in GOOD:
@@ -299,7 +325,9 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
             node.state, run.progress.waiting_since = "pending", None
             run.go(node, "scan")
         case "check":
-            run.go(node, "evacuate")
+            held = [guest.vmid for guest in node.guests if guest.snapshots_to_remove]
+            run.go(node, "check" if held else "evacuate")
+            run.progress.removals = held
         case "confirm" if not node.patched:
             run.go(node, "patch")
         case "confirm" if maintenance_order.needs_reboot(run, node):

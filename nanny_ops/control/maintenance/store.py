@@ -48,6 +48,10 @@ class Progress:
     interrupted: list[int] = field(default_factory=list)
     #: The order that starts these while a gate keeps the other guests away; it is tried once for each wait.
     start: Literal["", "due", "tried"] = ""
+    #: The guests whose snapshots are still to be removed before the gates are checked again.
+    removals: list[int] = field(default_factory=list)
+    #: Why a removal has failed, by VMID; it is tried again only after a resume.
+    failed_removals: dict[str, str] = field(default_factory=dict)
 
 
 def progress_of(order: StoredOrder) -> Progress:
@@ -76,6 +80,12 @@ def last_of_schedule(tx: Tx, schedule_id: str) -> StoredOrder | None:
     newest = select(operations).where(chosen).order_by(operations.c.created_at.desc()).limit(1)
     row = tx.connection.execute(newest).first()
     return None if row is None else StoredOrder(**row._mapping)
+
+
+def removals(tx: Tx, maintenance_id: str) -> list[StoredOrder]:
+    """Return the orders by which a maintenance removes snapshots, oldest first."""
+    query = select(operations).where(operations.c.parent_id == maintenance_id, operations.c.kind == "prune")
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(query.order_by(operations.c.created_at))]
 
 
 def migration_seconds(tx: Tx, team_id: str, agent_id: str) -> int | None:

@@ -191,7 +191,7 @@ def place(
             if not patch_upgrade.keeps_snapshot(tx, row.operation_id, row.made_at or row.created_at, now)
         ]
     until = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
-    created, skipped = _orders(tx, to_remove, person.id, until, now)
+    created, skipped = draft_orders(tx, to_remove, person.id, until, now)
     if len(created) > MAX_ORDERS:
         raise ValidationFailed(
             f"{len(created)} guests match, and one request may cover at most {MAX_ORDERS}; narrow it."
@@ -224,7 +224,7 @@ def sweep(tx: Tx, now: datetime, limit: int = 50, window_of: WindowOf | None = N
         snapshot_store.put(tx, replace(row, expires_at=until), known=True)
         due.append(row)
         ends[row.operation_id] = min(end, until)
-    orders, skipped = _orders(tx, due, KIND.name, until, now)
+    orders, skipped = draft_orders(tx, due, KIND.name, until, now)
     orders = [
         replace(order, expires_at=min(ends[item.operation_id] for item in order.request_as(PruneSpec).snapshots))
         for order in orders
@@ -273,7 +273,7 @@ def _to_remove(found: Sequence[Snapshot], keep: int | None, hours: int | None, n
     return to_remove[::-1]
 
 
-def _orders(
+def draft_orders(
     tx: Tx, to_remove: Sequence[Snapshot], actor: str, until: datetime, now: datetime
 ) -> tuple[list[StoredOrder], list[KeptSnapshot]]:
     """Return the orders that remove these snapshots, not yet stored, and the snapshots that are kept."""

@@ -43,7 +43,7 @@ def with_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> Patc
     earlier = _earlier(tx, agent, vmid)
     if prune_store.is_switched_off(tx) or _of_late_failures(tx, earlier, agent.id):
         return replace(spec, snapshot_limits=SnapshotLimits(ANY_COUNT, ANY_AGE))
-    if earlier and _allows_prune(tx, agent):
+    if earlier and allows_prune(tx, agent):
         ages = [_hours_until_expiry(row) for row in earlier]
     else:  # each refused removal puts an expiry off, so only the ordered ages ever end
         patches = order_store.get_many(tx, [row.operation_id or "" for row in earlier]).values() if earlier else ()
@@ -55,7 +55,7 @@ def with_limits(tx: Tx, spec: PatchSpec, agent: Agent, vmid: int | None) -> Patc
 def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: datetime) -> list[str]:
     """Name the snapshots that a good patch at ``start`` removes early by its count, or that stop its removals."""
     count = ANY_COUNT if options.snapshot_keep is None else options.snapshot_keep
-    if (count == ANY_COUNT and _allows_prune(tx, agent)) or prune_store.is_switched_off(tx):
+    if (count == ANY_COUNT and allows_prune(tx, agent)) or prune_store.is_switched_off(tx):
         return []
     earlier = _earlier(tx, agent, vmid)
     if spared := [row.name for row in _of_late_failures(tx, earlier, agent.id)]:
@@ -96,7 +96,8 @@ def _earlier(tx: Tx, agent: Agent, vmid: int) -> list[Snapshot]:
     return snapshot_store.managed_of(tx, [guest]).get(guest, [])
 
 
-def _allows_prune(tx: Tx, agent: Agent) -> bool:
+def allows_prune(tx: Tx, agent: Agent) -> bool:
+    """Return whether an agent takes orders to remove snapshots."""
     policy = policies.get_policy(tx, agent)
     return PRUNE in agent.features and (policy is None or policy.operations is None or PRUNE in policy.operations)
 

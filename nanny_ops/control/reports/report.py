@@ -9,6 +9,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
+from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
@@ -85,6 +86,7 @@ class _Parts:
     overdue: list[ReportItem]
     cves: list[ReportItem]
     upgrades: list[ReportItem]
+    removed_snapshots: list[ReportItem]
     #: Security updates of the team's other targets.
     outside: list[ReportItem]
     #: The open ones, by kind.
@@ -180,6 +182,7 @@ def _gather(
         overdue=list(arrears.overdue_cves(tx, reader, settings, now)),
         cves=list(gains.items(tx, subject.team_id, patches)),
         upgrades=list(release_upgrades.items(tx, subject)),
+        removed_snapshots=_removed_snapshots(tx, subject),
         outside=list(_outside(targets, status, holds)),
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
@@ -223,6 +226,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
         held_back.HEADING: report_summary.held_back(entries, parts.held.spared),
         patched.HEADING: report_summary.done(entries, closed),
         release_upgrades.HEADING: parts.upgrades,
+        "Snapshots removed": parts.removed_snapshots,
         "Checked": report_summary.checked(entries),
         "Also": also,
     }
@@ -248,6 +252,7 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         gains.HEADING: [item for item in parts.cves if item not in still_open],
         changed.heading: changed.items,
         release_upgrades.HEADING: parts.upgrades,
+        "Snapshots removed": parts.removed_snapshots,
         "Checked": [_checked(item) for item in targets if item.result == Result.CHECKED],
         "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
         "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
@@ -382,6 +387,12 @@ def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
         if away := [node.name for node in nodes if node.drained]:
             lines = [f"Still in maintenance: {', '.join(away)}."]
             yield ReportItem(name="Guests are not back", tone="bad", lines=lines, path=path)
+
+
+def _removed_snapshots(tx: Tx, subject: Subject) -> list[ReportItem]:
+    if subject.parent is None or subject.parent.kind != "maintenance":
+        return []
+    return [ReportItem(name=sentence) for sentence in own_snapshots.removed(tx, subject.parent.id)]
 
 
 def _outside(targets: Sequence[ReportTarget], status: Status, holds: ChosenHolds) -> Iterator[ReportItem]:

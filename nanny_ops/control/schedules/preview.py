@@ -7,9 +7,9 @@ from itertools import islice
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.rollouts import kind as rollout_kind
+from nanny_ops.control.schedules import snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
@@ -28,7 +28,7 @@ def describe(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) ->
     """
     before = [OPEN_NOW] if shown.starts_now else []
     before += schedule_words.interruptions(shown)
-    between, after = [], _outdated(shown)
+    between, after = [], [*snapshot_clash.removals(tx, shown, now), *_outdated(shown)]
     if blocked := work.blockage(tx, schedule):
         between.append(f"Nothing would be patched while earlier work is stopped: {blocked.reason}")
     if shown.approvers:

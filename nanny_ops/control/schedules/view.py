@@ -11,7 +11,7 @@ from nanny_ops.control.fleet import selection, selection_warning
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
-from nanny_ops.control.schedules import own_window, work
+from nanny_ops.control.schedules import own_window, snapshot_clash, work
 from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.windows import occurrence, rhythm
@@ -65,7 +65,8 @@ def to_response(tx: Tx, schedule: schedule_store.Schedule, now: datetime) -> Sch
 def with_forecast(tx: Tx, shown: Schedule, now: datetime) -> Schedule:
     """Return a schedule with its warnings; that reads the whole fleet of its team, so keep it out of the writer."""
     unmatched = selection_warning.find(tx, shown.team_id, shown.select, shown.exclude)
-    return replace(shown, warnings=unmatched + schedule_forecast.of_schedule(tx, shown, now))
+    clashes = snapshot_clash.warnings(tx, shown, now)
+    return replace(shown, warnings=unmatched + clashes + schedule_forecast.of_schedule(tx, shown, now))
 
 
 def with_name_checked(tx: Tx, shown: Schedule, now: datetime) -> Schedule:

@@ -40,6 +40,8 @@ ROLLOUT: dict[str, Any] = {
 SCHEDULE: dict[str, Any] = {"after_failure": "continue", "recheck_minutes": 15, "max_rollbacks": 8}
 #: And of its policy. A rollback for a lost function needs the tries that install the other updates afterwards.
 SCHEDULE_POLICY: dict[str, Any] = {name: True for name, option in DECLARED.items() if option.careful}
+#: Of the options of a schedule for nodes: the snapshots of the guests' schedule would otherwise block it.
+MAINTENANCE: dict[str, Any] = {"remove_snapshots": True}
 #: What each default that a stored schedule may lack is called in its preview.
 WORDS = {
     "protect": "a snapshot or backup",
@@ -51,6 +53,7 @@ WORDS = {
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
     "max_rollbacks": "the search for a guilty update in the same night",
+    "remove_snapshots": "the removal of good patches' snapshots that keep a guest from moving",
     **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}
@@ -130,6 +133,8 @@ def ring_by_hand(size: int) -> dict[str, Any]:
 def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     """Return the fields of a schedule: the given ones, and the defaults that go with them."""
     found = terms(given)
+    if isinstance(options := given.get("maintenance"), Mapping):
+        found["maintenance"] = MAINTENANCE | dict(options)
     is_rollout = not given.get("offline") and given.get("maintenance") is None
     if not is_rollout or found["policy"]["mode"] != "apply":
         return found
@@ -169,6 +174,8 @@ def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
         found["probes"] = [*own["probes"], *usual["policy"]["probes"]]
     if not own["restart_services"]:
         found["restart_services"] = True
+    if stored["maintenance"] is not None:
+        found |= {name: value for name, value in MAINTENANCE.items() if not stored["maintenance"].get(name)}
     for name in SCHEDULE_POLICY:
         if name in usual["policy"] and not own[name] and DECLARED[name].matters(own):
             found[name] = True
@@ -181,4 +188,6 @@ def completed(stored: Mapping[str, Any]) -> dict[str, Any]:
     own = stored["policy"] | {name: found.pop(name) for name in POLICY | SCHEDULE_POLICY if name in found}
     if own["protect"] != stored["policy"]["protect"]:
         own["backup_storage"] = own["backup_storage"] or ANY_STORAGE
+    if options := {name: found.pop(name) for name in MAINTENANCE if name in found}:
+        found["maintenance"] = stored["maintenance"] | options
     return dict(stored) | found | {"policy": own}

@@ -53,6 +53,7 @@ class RawOptions(patch_run.RawOptions):
     reboot: Annotated[str, choice(get_args(RebootRule), "When to reboot")] = "if-required"
     restart_containers: maintenance_option.RestartContainers = False
     with_local_disks: maintenance_option.WithLocalDisks = False
+    remove_snapshots: maintenance_option.RemoveSnapshots = False
     allow_downtime: maintenance_option.AllowDowntime = False
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False
     ignore_services: maintenance_option.IgnoreServices = False
@@ -169,6 +170,7 @@ def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:
         "wait_seconds": parse_duration(typed.max_wait),
         "until": typed.until,
         **({"allow_quorum_loss": True} if typed.allow_quorum_loss else {}),  # an older control plane refuses the field
+        **({"remove_snapshots": True} if typed.remove_snapshots else {}),
         **({"service_tags": patch_choice.split_values(typed.service_tag)} if typed.service_tag else {}),
         **{name: getattr(typed, name) for name in as_typed},
     }

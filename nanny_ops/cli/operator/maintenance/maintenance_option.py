@@ -12,6 +12,15 @@ RestartContainers = Annotated[
 WithLocalDisks = Annotated[
     bool, typer.Option("--with-local-disks", help="Copy disks on local storage.", rich_help_panel=PANEL)
 ]
+RemoveSnapshots = Annotated[
+    bool,
+    typer.Option(
+        "--remove-snapshots/--no-remove-snapshots",
+        help="Remove a good patch's snapshot that keeps a guest from moving.",
+        show_default=False,
+        rich_help_panel=PANEL,
+    ),
+]
 AllowDowntime = Annotated[
     bool, typer.Option("--allow-downtime", help="Allow downtime of guests that cannot move.", rich_help_panel=PANEL)
 ]

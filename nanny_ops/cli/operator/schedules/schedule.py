@@ -113,6 +113,7 @@ def add(
     parallel: maintenance_option.Parallel = 2,
     restart_containers: maintenance_option.RestartContainers = False,
     with_local_disks: maintenance_option.WithLocalDisks = False,
+    remove_snapshots: maintenance_option.RemoveSnapshots = False,
     allow_downtime: maintenance_option.AllowDowntime = False,
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
     ignore_services: maintenance_option.IgnoreServices = False,
@@ -197,6 +198,7 @@ def change(
     parallel: maintenance_option.Parallel = 2,
     restart_containers: maintenance_option.RestartContainers = False,
     with_local_disks: maintenance_option.WithLocalDisks = False,
+    remove_snapshots: maintenance_option.RemoveSnapshots = False,
     allow_downtime: maintenance_option.AllowDowntime = False,
     allow_quorum_loss: maintenance_option.AllowQuorumLoss = False,
     ignore_services: maintenance_option.IgnoreServices = False,
@@ -224,6 +226,7 @@ def change(
         if careful:
             request = careful_defaults.completed(request)
             schedule_option.apply_terms(request, typed, reset)  # what is typed goes before a default
+            request["maintenance"] = schedule_option.to_maintenance(request["maintenance"], typed, reset)
         if time or (old["time"] and not window and (length or time_zone)):
             request |= {"window": "", "time_zone": old["time_zone"], "duration_seconds": old["duration_seconds"]}
             time = time or old["time"]

@@ -62,7 +62,7 @@ def to_maintenance(
         if option in typed:
             found[name] = parse_duration(typed[option]) if name.endswith("_seconds") else typed[option]
         elif option in unset:
-            found.pop(name, None)
+            found[name] = getattr(MaintenanceOptions(), name)  # a field that is left out may keep its stored value
     return found
 
 

@@ -74,7 +74,7 @@ FEED: dict[int | str, dict[str, Any]] = {
 }
 NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
 #: These keep their values for every client that leaves them out.
-KEPT_TERMS = frozenset({"halt_on", *careful.SCHEDULE, *careful.SCHEDULE_POLICY})
+KEPT_TERMS = frozenset({"halt_on", *careful.SCHEDULE, *careful.SCHEDULE_POLICY, *careful.MAINTENANCE})
 KEPT_OPTIONS = frozenset({"keep_backups", "save_packages"})
 Dry = Annotated[bool, Query(description="Only check it; nothing is stored.")]
 Only = Annotated[str, Query(max_length=64, description="Only this schedule: its ID or name.")]

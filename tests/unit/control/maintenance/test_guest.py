@@ -345,10 +345,3 @@ def test_the_plan_names_what_is_left_over_and_what_it_switches_off_elsewhere(sit
     rebalancing, left = site.after().nodes[0].notes
     assert rebalancing == "The rebalancing of HA is off meanwhile."
     assert left.endswith("what is left of: the HA maintenance mode, onboot off for guest 105.")
-
-
-def test_plan_suggests_snapshot_keep_0_for_blocking_snapshots(site: Site) -> None:
-    site.pve.add(104, storage="thin")
-    site.pve.snapshot(104, "nanny-before")
-    site.patch("pve1", policy={"mode": "dry-run"})
-    assert "--snapshot-keep 0" in site.after().nodes[0].notes[0]

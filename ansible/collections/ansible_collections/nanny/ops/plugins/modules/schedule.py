@@ -79,6 +79,12 @@ options:
       with_local_disks:
         description: Copy disks on local storage.
         type: bool
+      remove_snapshots:
+        description:
+          - Remove the snapshot of a good patch early where it keeps a guest from moving.
+          - If omitted, a new careful schedule has it, and a stored one stays as it is.
+        type: bool
+        version_added: 0.7.0
       allow_downtime:
         description: Let guests stay that cannot move.
         type: bool
@@ -155,6 +161,7 @@ MAINTENANCE = {
     "parallel": {"type": "int"},
     "restart_containers": {"type": "bool"},
     "with_local_disks": {"type": "bool"},
+    "remove_snapshots": {"type": "bool"},
     "allow_downtime": {"type": "bool"},
     "allow_quorum_loss": {"type": "bool"},
     "ignore_services": {"type": "bool"},

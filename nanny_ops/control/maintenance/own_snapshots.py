@@ -1,0 +1,120 @@
+"""Snapshots of nanny-ops that keep a guest from moving: which of them a maintenance may remove, and their removal.
+
+Only the snapshot of a good patch goes, which would have expired anyway. It goes as late as possible: when the node has
+work, all gates are open, and the guest has a node to move to.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import snapshot_store
+from nanny_ops.control.fleet.store.snapshot_store import Snapshot
+from nanny_ops.control.maintenance import obstacle
+from nanny_ops.control.maintenance import order as maintenance_order
+from nanny_ops.control.maintenance import plan as maintenance_plan
+from nanny_ops.control.maintenance import store as maintenance_store
+from nanny_ops.control.maintenance.run import MaintenanceRun
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import prune
+from nanny_ops.control.patching import release_upgrade as patch_upgrade
+from nanny_ops.control.patching.failure import condition, failure_history
+from nanny_ops.control.patching.store import prune_store
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.protocol.drain import ClusterReading
+from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
+from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.snapshot import PREFIX
+
+
+def choose(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> maintenance_plan.OwnSnapshots:
+    """Judge the snapshots in the way of each guest; all go or none, since one is enough to block it."""
+    choice = maintenance_plan.OwnSnapshots()
+    for guest in maintenance_plan.running_here(reading):
+        names = obstacle.snapshots_in_the_way(guest)
+        if not names or not all(name.startswith(PREFIX) for name in names):
+            continue
+        if reason := _why_kept(run, _rows(run, node, guest.vmid, names), names):
+            choice.kept[guest.vmid] = reason
+        else:
+            choice.removable[guest.vmid] = names
+    return choice
+
+
+def draft(run: MaintenanceRun, node: MaintenanceNode, guest: GuestPlacement, until: datetime) -> StoredOrder | None:
+    """Return the order that removes the planned snapshots of a guest; None if that is not possible at this moment."""
+    rows = _rows(run, node, guest.vmid, guest.snapshots_to_remove)
+    if _why_kept(run, rows, guest.snapshots_to_remove):
+        return None
+    orders, _ = prune.draft_orders(run.tx, rows, run.order.created_by, until, run.now)
+    return replace(orders[0], parent_id=run.order.id) if orders else None
+
+
+def notes(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
+    """Return what a plan would remove on a node, or what a maintenance has removed there."""
+    if not run.dry:
+        return removed(run.tx, run.order.id, node.agent_id)
+    return [
+        f"The snapshot {name} of guest {guest.vmid} would be removed, so that the guest can move."
+        for guest in node.guests
+        for name in guest.snapshots_to_remove
+    ]
+
+
+def removed(tx: Tx, maintenance_id: str, agent_id: str = "") -> list[str]:
+    """Return a sentence for each snapshot that a maintenance has removed, on one node or on all."""
+    sentences = []
+    for order in map(prune.KIND.to_response, maintenance_store.removals(tx, maintenance_id)):
+        if agent_id in ("", order.agent_id):
+            sentences += [
+                f"Removed the snapshot {removal.name} of {order.guest} ({order.vmid}), so that the guest could move."
+                for removal in order.removals
+                if removal.outcome == "removed"
+            ]
+    return sentences
+
+
+def _rows(run: MaintenanceRun, node: MaintenanceNode, vmid: int, names: Sequence[str]) -> list[Snapshot]:
+    agent = maintenance_order.agent_of(run, node)
+    place = agent.cluster_pk or agent.id, vmid
+    return [row for row in snapshot_store.managed_of(run.tx, [place]).get(place, []) if row.name in names]
+
+
+def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str]) -> str:
+    """Return why the named snapshots of a guest stay; ``rows`` are those that orders are known to have made."""
+    if len(rows) < len(names):
+        return "No finished patch is known to have made them."
+    if prune_store.is_switched_off(run.tx):
+        return "The setting snapshot_prune is off."
+    if failure := run.progress.failed_removals.get(str(rows[0].vmid)):
+        return f"Their removal has failed. {failure}"
+    for row in rows:
+        if reason := _need_of_guest(run.tx, row) or _need_of_patch(run.tx, row, run.now):
+            return reason
+    _, spared = prune.draft_orders(run.tx, rows, run.order.created_by, run.now, run.now)
+    return next((one.reason for one in spared if one.why != "ordered"), "")  # another removal is waited for
+
+
+def _need_of_guest(tx: Tx, row: Snapshot) -> str:
+    history = failure_history.at(tx, (row.scope, row.target))
+    if (found := condition.of(history)).needs_attention:
+        return f"The guest may need them as its way back ({found.words})."
+    if any(one.symptom.is_open and not one.is_accepted for one in history.regressions):
+        return "The guest may need them as its way back (a regression is suspected)."
+    return ""
+
+
+def _need_of_patch(tx: Tx, row: Snapshot, now: datetime) -> str:
+    if row.state != "kept" or row.expires_at is None:
+        return f"{row.name} is from a patch that has not gone well."
+    if patch_upgrade.keeps_snapshot(tx, row.operation_id, row.made_at or row.created_at, now):
+        return f"{row.name} is the only way back from a release upgrade."
+    patch = order_store.find(tx, row.operation_id or "")
+    parent = order_store.find(tx, patch.parent_id) if patch and patch.parent_id else None
+    if parent is not None and parent.status in OPEN:
+        targets = rollout_store.targets_among(tx, parent.id, [row.target])
+        if any(target.scope == row.scope and target.state in ("pending", "running") for target in targets):
+            return f"{parent.id} has yet to reboot or check the guest."
+    return ""

@@ -1,0 +1,235 @@
+"""Guests on local disks are patched, and then their node: which snapshots go, and what the two schedules say."""
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from sqlalchemy import insert
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.db.database import Database, Tx, sqlite_url
+from nanny_ops.control.db.tables.account import runtime_settings
+from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, storage_store
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.reports import report, subject
+from nanny_ops.control.schedules import preview, schedule_service, view
+from nanny_ops.control.settings import Settings
+from nanny_ops.control.windows import window_service
+from nanny_ops.protocol.drain import ClusterReading, DrainDisk
+from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.prune import PruneResult, Removal
+from nanny_ops.protocol.regression import Regression
+from nanny_ops.protocol.text.clock import stamp
+from tests.fakes.simulated_cluster import GIB, SimulatedCluster
+from tests.fakes.simulated_fleet import Job
+from tests.unit.control.batch_site import PERSON, TEAM
+from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, window_request
+from tests.unit.control.sqlite_store import NOW, with_store
+
+SNAPSHOT = "nanny-saturday"
+MOVING: dict[str, Any] = {"with_local_disks": True, "restart_containers": True}
+REMOVING = MOVING | {"remove_snapshots": True}
+PROTECTED = {"mode": "apply", "protect": "prefer-snapshot"}
+
+
+class LocalCluster(SimulatedCluster):
+    def read(self, node: str) -> ClusterReading:
+        reading = super().read(node)
+        return replace(reading, peers=[replace(peer, storages={"thin": 100 * GIB}) for peer in reading.peers])
+
+
+class Week(Nodes, ScheduledFleet):
+    """The container web1 has a local disk on pve1."""
+
+    def __init__(self, database: Database) -> None:
+        super().__init__(database, NOW)
+        self.cluster = LocalCluster(self.cluster.nodes, self.cluster.guests)
+        self.removal_fails = False
+
+    def set_disk(self, snapshots: list[str], storage_type: str = "lvmthin") -> None:
+        disk = DrainDisk(volume="thin:vm-100-disk-0", storage="thin", size=GIB, shared=False, snapshots=snapshots)
+        self.cluster.unusual[100] = {"kind": "lxc", "disks": [replace(disk, storage_type=storage_type)]}
+
+    def patch_guest(self) -> None:
+        self.machines["web1"].protection = Protection(kind="snapshot", name=SNAPSHOT, made_at=stamp(NOW), ours=True)
+        self.start(all=False, select={"vmids": [100]}, policy=PROTECTED)
+        self.run(120)
+        self.set_disk([SNAPSHOT])
+
+    def finish(self, tx: Tx, job: Job) -> None:
+        if job.kind != "prune":
+            super().finish(tx, job)
+            return
+        result = PruneResult(outcome="agent_error", reason="lvremove failed.", claim="c")
+        if not self.removal_fails:
+            self.set_disk([])
+            result = PruneResult(outcome="ok", removals=[Removal(name=SNAPSHOT, outcome="removed")], claim="c")
+        order_service.end(tx, HostAgent("pve1", TEAM, "pve1"), job.order.id, result, self.now)
+
+    def schedule_both(self, options: dict[str, Any], day: str = "sun", kind: str = "lvmthin", **policy: Any) -> None:
+        place = ("thin", TEAM, "main", "main", "pve1", "thin")
+        storage = storage_store.Storage(*place, kind, "available", kind == "rbd", "rootdir", 0, 99 * GIB, "pve1", NOW, NOW)
+        self.database.write_now(lambda tx: storage_store.put(tx, [storage], []))
+        self.report("web1", body={"rootfs": "thin:vm-100-disk-0,size=1G"})
+        for name in ("sat", day):
+            self.call(window_service.create, window_request(name=name, cron=f"0 3 * * {name}"))
+        self.add(name="guests", window="sat", select={"vmids": [100]}, policy=PROTECTED | policy)
+        self.add(name="nodes", window=day, select={"kinds": ["host"]}, maintenance=options)
+
+    def said_by(self, name: str) -> str:
+        """Return the warnings and the brief preview of a schedule."""
+
+        def read(tx: Tx) -> list[str]:
+            stored = schedule_service.visible(tx, PERSON, name)
+            shown = view.with_forecast(tx, view.to_response(tx, stored, NOW), NOW)
+            return [*(shown.warnings or ()), *preview.describe(tx, stored, shown, NOW)[1]]
+
+        return "\n".join(self.database.read_now(read))
+
+
+@pytest.fixture
+def week(tmp_path: Path) -> Iterator[Week]:
+    with closing(Database(sqlite_url(with_store(tmp_path)))) as database:
+        database.start()
+        yield Week(database)
+
+
+def test_snapshot_of_a_good_patch_is_removed_and_reported(week: Week) -> None:
+    week.patch_guest()
+    week.patch("pve1", **REMOVING)
+    ended = week.after()
+    assert ended.outcome == "ok"
+    assert week.begun("prune") == ["web1"]
+    sentence = f"Removed the snapshot {SNAPSHOT} of web1 (100), so that the guest could move."
+    assert ended.nodes[0].notes == [sentence]
+    told = week.database.read_now(
+        lambda tx: report.build(tx, subject.get(tx, PERSON, week.key, week.now), Settings(), week.now)
+    )
+    assert sentence in [item.name for section in told.summary for item in section.items]
+
+
+def test_plan_names_the_snapshot_and_removes_nothing(week: Week) -> None:
+    week.patch_guest()
+    week.patch("pve1", policy={"mode": "dry-run"}, **REMOVING)
+    assert f"{SNAPSHOT} of guest 100 would be removed" in week.after().nodes[0].notes[0]
+    assert week.begun("prune") == []
+
+
+def test_maintenance_without_the_option_names_it(week: Week) -> None:
+    week.patch_guest()
+    week.patch("pve1", **MOVING)
+    assert "use --remove-snapshots" in week.after().reason
+    assert week.begun("prune") == []
+
+
+def with_history(**fields: Any) -> Callable[[Tx], None]:
+    def write(tx: Tx) -> None:
+        status = patch_status_store.find(tx, "main", "lxc:100")
+        assert status is not None
+        failure_history.put(tx, status, failure_history.FailureHistory(**fields))
+
+    return write
+
+
+def with_regression(*, is_weak: bool) -> Callable[[Tx], None]:
+    symptom = Regression(key="k", signal="service", subject="nginx.service", is_weak=is_weak)
+    return with_history(regressions=[KnownRegression(symptom=symptom, found_at=NOW, last_seen_at=NOW)])
+
+
+def with_row(**fields: Any) -> Callable[[Tx], None]:
+    return lambda tx: snapshot_store.put(tx, replace(snapshot_store.of_guests(tx, "main", [100])[0], **fields), known=True)
+
+
+def switch_off(tx: Tx) -> None:
+    tx.connection.execute(insert(runtime_settings).values(name="snapshot_prune", value="off", updated_at=NOW))
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [
+        (with_history(damage=Damage(order_id="p", text="nginx is down.")), "needs repair"),
+        (with_regression(is_weak=False), "has a regression"),
+        (with_regression(is_weak=True), "a regression is suspected"),
+        (with_row(expires_at=None), "has not gone well"),
+        (with_row(state="foreign"), "No finished patch"),
+        (switch_off, "snapshot_prune is off"),
+    ],
+)
+def test_snapshot_that_may_be_needed_stays(week: Week, change: Callable[[Tx], None], reason: str) -> None:
+    week.patch_guest()
+    week.database.write_now(change)
+    week.patch("pve1", **REMOVING)
+    assert reason in week.after().reason
+    assert week.begun("prune") == []
+
+
+def test_regression_found_after_the_plan_keeps_the_snapshot(week: Week) -> None:
+    week.patch_guest()
+    week.patch("pve1", **REMOVING)
+    week.reach("check")
+    week.database.write_now(with_regression(is_weak=False))
+    assert week.after().state == "halted"
+    assert week.begun("prune") == []
+
+
+@pytest.mark.parametrize(
+    ("change", "outcome"),
+    [
+        pytest.param(lambda week: week.set_disk([SNAPSHOT], "zfspool"), "ok", id="moves with it"),
+        pytest.param(lambda week: week.set_disk([SNAPSHOT, "mine"]), "blocked", id="admin's snapshot"),
+        pytest.param(lambda week: week.cluster.unusual[100].update(local_resources=["dev0"]), "blocked", id="device"),
+        pytest.param(
+            lambda week: vars(week.machines["pve1"]).update(packages={}, reboot_required=False),
+            "nothing_to_do",
+            id="node is up to date",
+        ),
+    ],
+)
+def test_snapshot_stays_if_it_is_not_the_obstacle(week: Week, change: Callable[[Week], None], outcome: str) -> None:
+    week.patch_guest()
+    change(week)
+    week.patch("pve1", **REMOVING)
+    assert week.after().outcome == outcome
+    assert week.begun("prune") == []
+
+
+def test_failed_removal_halts_and_is_repeated_by_a_resume(week: Week) -> None:
+    week.patch_guest()
+    week.removal_fails = True
+    week.patch("pve1", **REMOVING)
+    assert "lvremove failed." in week.after().reason
+    assert week.begun("prune") == ["web1"]
+    week.removal_fails = False
+    week.do("resume")
+    assert week.after().outcome == "ok"
+
+
+@pytest.mark.parametrize("name", ["guests", "nodes"])
+def test_both_schedules_name_the_clash_until_the_careful_default_ends_it(week: Week, name: str) -> None:
+    week.schedule_both(MOVING)
+    assert "nanny-ops schedule change nodes --remove-snapshots" in week.said_by(name)
+    week.call(schedule_service.change, "nodes", schedule_request(**careful.completed(asdict(week.show("nodes")))))
+    said = week.said_by(name)
+    assert "The schedule nodes removes the snapshots that the schedule guests makes of web1" in said
+    assert "--remove-snapshots" not in said
+
+
+@pytest.mark.parametrize(
+    "terms", [{"day": "wed"}, {"kind": "rbd"}, {"kind": "zfspool"}, {"snapshot_keep": 0}, {"snapshot_max_age_hours": 12}]
+)
+def test_schedules_that_do_not_clash_get_no_warning(week: Week, terms: dict[str, Any]) -> None:
+    week.schedule_both(MOVING, **terms)
+    assert "--remove-snapshots" not in week.said_by("nodes")
+
+
+@pytest.mark.parametrize(("given", "removes"), [({}, True), ({"remove_snapshots": False}, False)])
+def test_careful_schedule_removes_snapshots_unless_told_not_to(given: dict[str, bool], removes: bool) -> None:
+    assert careful.schedule({"maintenance": given})["maintenance"] == {"remove_snapshots": removes}
