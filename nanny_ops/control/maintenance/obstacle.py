@@ -46,10 +46,8 @@ def obstacle(
     if names and not (is_removable and options.remove_snapshots):
         listed = ", ".join(names[:NAMED]) + (", ..." if len(names) > NAMED else "")
         causes.append(f"has snapshots on local disks ({listed})")
-        if is_removable:
-            flags.append("--remove-snapshots")
-        else:
-            remedies.append(_removal(guest, names))
+        automatic = " (with --remove-snapshots, a maintenance or its schedule does that)" if is_removable else ""
+        remedies.append(_removal(guest, names) + automatic)
     if guest.kind == "lxc" and not options.restart_containers:
         causes.append("moves only by a restart")
         flags.append("--restart-containers")

@@ -281,7 +281,11 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     cluster = maintenance_plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
     node.gates = [*cluster, *guest.update(run, node, reading), member.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
-    if closed and node.step == "plan":  # it needs other options, so there is nothing to resume
+    if closed and node.step == "plan" and _may_be_due_to_rollout(run, node, closed):
+        run.go(node, "plan")
+        run.reason = f"{node.name}: waiting. A rollout is working in its cluster."
+        run.progress.retry_at = run.now + MAX_RETRY
+    elif closed and node.step == "plan":  # it needs other options, so there is nothing to resume
         run.finish_node(node, "failed", _describe(closed))
         run.end(Outcome.BLOCKED, f"Nothing was changed. {node.name}: {node.reason}")
     elif closed and _must_start(run, node):
@@ -292,6 +296,14 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         _wait(run, node, _describe(closed))
     else:
         _pass_gates(run, node, reading)
+
+
+def _may_be_due_to_rollout(run: MaintenanceRun, node: MaintenanceNode, closed: list[Gate]) -> bool:
+    """Return whether a plan may fail only for the snapshot or the clone of a patch that is still at work."""
+    if not run.request.remove_snapshots or any(item.name != "guests" for item in closed):
+        return False
+    agent = maintenance_order.agent_of(run, node)
+    return rollout_store.is_busy(run.tx, agent.cluster_pk or agent.id)
 
 
 def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:

@@ -76,7 +76,9 @@ class Week(Nodes, ScheduledFleet):
 
     def schedule_both(self, options: dict[str, Any], day: str = "sun", kind: str = "lvmthin", **policy: Any) -> None:
         place = ("thin", TEAM, "main", "main", "pve1", "thin")
-        storage = storage_store.Storage(*place, kind, "available", kind == "rbd", "rootdir", 0, 99 * GIB, "pve1", NOW, NOW)
+        storage = storage_store.Storage(
+            *place, kind, "available", kind == "rbd", "rootdir", 0, 99 * GIB, "pve1", NOW, NOW
+        )
         self.database.write_now(lambda tx: storage_store.put(tx, [storage], []))
         self.report("web1", body={"rootfs": "thin:vm-100-disk-0,size=1G"})
         for name in ("sat", day):
@@ -116,6 +118,13 @@ def test_snapshot_of_a_good_patch_is_removed_and_reported(week: Week) -> None:
     assert sentence in [item.name for section in told.summary for item in section.items]
 
 
+def test_maintenance_waits_for_a_patch_whose_snapshot_is_in_use(week: Week) -> None:
+    week.machines["web1"].seconds = 200
+    week.patch_guest()
+    week.patch("pve1", **REMOVING)
+    assert week.after().outcome == "ok"
+
+
 def test_plan_names_the_snapshot_and_removes_nothing(week: Week) -> None:
     week.patch_guest()
     week.patch("pve1", policy={"mode": "dry-run"}, **REMOVING)
@@ -126,7 +135,7 @@ def test_plan_names_the_snapshot_and_removes_nothing(week: Week) -> None:
 def test_maintenance_without_the_option_names_it(week: Week) -> None:
     week.patch_guest()
     week.patch("pve1", **MOVING)
-    assert "use --remove-snapshots" in week.after().reason
+    assert "with --remove-snapshots" in week.after().reason
     assert week.begun("prune") == []
 
 
@@ -145,11 +154,13 @@ def with_regression(*, is_weak: bool) -> Callable[[Tx], None]:
 
 
 def with_row(**fields: Any) -> Callable[[Tx], None]:
-    return lambda tx: snapshot_store.put(tx, replace(snapshot_store.of_guests(tx, "main", [100])[0], **fields), known=True)
+    return lambda tx: snapshot_store.put(
+        tx, replace(snapshot_store.of_guests(tx, "main", [100])[0], **fields), known=True
+    )
 
 
 def switch_off(tx: Tx) -> None:
-    tx.connection.execute(insert(runtime_settings).values(name="snapshot_prune", value="off", updated_at=NOW))
+    tx.connection.execute(insert(runtime_settings).values(name="snapshot_prune", value="off"))
 
 
 @pytest.mark.parametrize(
@@ -223,7 +234,8 @@ def test_both_schedules_name_the_clash_until_the_careful_default_ends_it(week: W
 
 
 @pytest.mark.parametrize(
-    "terms", [{"day": "wed"}, {"kind": "rbd"}, {"kind": "zfspool"}, {"snapshot_keep": 0}, {"snapshot_max_age_hours": 12}]
+    "terms",
+    [{"day": "wed"}, {"kind": "rbd"}, {"kind": "zfspool"}, {"snapshot_keep": 0}, {"snapshot_max_age_hours": 12}],
 )
 def test_schedules_that_do_not_clash_get_no_warning(week: Week, terms: dict[str, Any]) -> None:
     week.schedule_both(MOVING, **terms)
