@@ -111,6 +111,7 @@ check_damage() {
     sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
     if $dry_run; then return; fi
     if $repair; then
+        is_only_unconfigured || was_cut_off=true
         note changed
         settle --configure -a
     elif ! is_only_unconfigured; then # else it takes the indexes to tell whether the run can go on
@@ -139,6 +140,7 @@ finish_repair() {
     repaired=true planned=true
     if [ -n "$lacking" ] && ! repair_dependencies "$lacking"; then repaired=false sentence="Dependencies are not met: $broken"; fi
     left=$(interrupted)
+    ! $repaired || stop_in_repair
     if $dry_run; then
         repaired=false
     elif $repaired && [ -n "$left" ]; then

@@ -6,7 +6,7 @@
 # has the name and version of each package that was found unconfigured.
 #
 # nanny-ops: put-back
-may_put_back=false has_retried=false
+may_put_back=false has_retried=false was_cut_off=false
 
 # awk: whether dpkg has not finished the package of a line of "known". Pending triggers are harmless.
 # shellcheck disable=SC2016 # these are awk's
@@ -92,6 +92,35 @@ with_same_source() {
 report_unfinished() {
     newly_unfinished | awk -F '\t' -v OFS='\t' 'FILENAME == "-" { unfinished[$1] = 1; next }
         $1 in unfinished { print $1, $2, $3, "failed", $5 }' - "$work/changed" | notes_left
+}
+
+# The script of a package may fail only when a repair finishes an installation that was cut off. If the order has a way
+# back, exit as that installation would have, so that the package is held, and the next patch installs the others.
+stop_in_repair() {
+    $was_cut_off && { $may_put_back || $saving; } && is_only_unconfigured || return 0
+    failed_packages "$work/settled" "$work/errors" >"$work/failed"
+    [ -s "$work/failed" ] || return 0
+    trouble=$(describe_cause "$work/settled" "$work/errors")
+    # dpkg remembers which version it has last configured, and that is the one to go back to.
+    newly_unfinished | while IFS="$tab" read -r name version _; do
+        printf '%s\t%s\t%s\tfailed\n' "$name" "$(dpkg-query -W -f='${Config-Version}\n' "$name" | grep . | head -n 1)" "$version"
+    done >"$work/refused"
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { old[$1] = $2; next }
+        $1 in old { $2 = old[$1] } $2 != ""' "$work/refused" "$work/before" >"$work/earlier"
+    mv "$work/earlier" "$work/before"
+    if restore_earlier; then
+        note interrupted what "$damage" repaired: true
+    else # a snapshot from before this run has the same damage, so a rollback would not help
+        note interrupted what "$(interrupted)" repaired: false known: true
+    fi
+    notes_left <"$work/refused"
+    report_changes
+    : >"$work/plan"
+    report_state false
+    cat "$work/failed"
+    echo "$self: dpkg was interrupted, and a package failed in the repair$trouble." >&2
+    changes <"$work/changed"
+    exit 100
 }
 
 # ---- In a later run --------------------------------------------------------------------------------------------------

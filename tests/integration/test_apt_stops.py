@@ -76,6 +76,23 @@ def test_later_runs_go_on_beside_an_excluded_package_until_a_newer_one_repairs_i
     assert guest.run("dpkg --audit").stdout == b""
 
 
+@pytest.mark.parametrize("has_earlier", [True, False])
+def test_a_package_that_fails_in_the_repair_of_a_cut_off_run_is_named_and_blocks_no_other(
+    guest: Root, has_earlier: bool
+) -> None:
+    publish(guest, "vendor", [*OLD, *NEW] if has_earlier else NEW)
+    assert guest.run("dpkg --unpack /srv/vendor/pool/app_2*.deb").returncode == 0
+    code, _, notes = guest.patch("--put-back", "--repair")
+    assert code == 100, guest.said
+    assert [one.name for one in notes.failed] == ["app"]
+    assert [(one.name, one.old_version, one.version, one.why) for one in notes.left] == [("app", "1", "2", "failed")]
+    assert not notes.leaves_half_installed, "its snapshot would be no better"
+    assert (guest.run("dpkg --audit").stdout == b"") is has_earlier
+
+    code, names, _ = guest.patch("--put-back", "--exclude=app")
+    assert (code, names) == (0, ["other"]), guest.said
+
+
 def test_only_an_outage_that_keeps_the_distribution_s_updates_away_is_no_network(guest: Root) -> None:
     host = f"127.0.0.1:{free_port()}"
     guest.write("/etc/apt/apt.conf.d/00once", 'Acquire::Retries "0";\n')
