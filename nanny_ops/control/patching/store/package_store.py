@@ -36,8 +36,12 @@ class Package:
 
 
 def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
-    """Return the packages of a target that have a newer version, also those that are not installed yet, by name."""
-    condition = (packages.c.agent_id == agent_id) & (packages.c.target == target)
+    """Return the packages of a target that have a newer version, also those that are not installed yet, by name.
+
+    Those of a guest are stored under the agent that has last looked at it, which may be another one of the cluster.
+    """
+    reporters = _of_cluster(agent_id) if target != "host" else [agent_id]
+    condition = packages.c.agent_id.in_(reporters) & (packages.c.target == target)
     query = select(packages).where(condition & (packages.c.installed != packages.c.candidate))
     return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
 
@@ -98,8 +102,7 @@ def drop(tx: Tx, agent_id: str, target: str, names: Collection[str]) -> None:
 
 def adopt(tx: Tx, agent_id: str, target: str) -> None:
     """Copy the packages of a guest that has moved to an agent's node from other agents of its cluster."""
-    cluster_pk = select(agents.c.cluster_pk).where(agents.c.id == agent_id).scalar_subquery()
-    others = select(agents.c.id).where((agents.c.cluster_pk == cluster_pk) & (agents.c.id != agent_id))
+    others = _of_cluster(agent_id).where(agents.c.id != agent_id)
     other = packages.c.agent_id.in_(others) & (packages.c.target == target)
     rows = tx.connection.execute(select(packages).where(other).order_by(packages.c.seen_at)).all()
     if not rows:
@@ -213,6 +216,12 @@ def count_pending(tx: Tx, teams: Collection[str]) -> list[Demand]:
         Demand(name, (False, None, True)[rank], total - on_hosts, on_hosts)
         for name, rank, total, on_hosts in sorted(rows, key=lambda row: (-row[1], -row[2], row[0]))
     ]
+
+
+def _of_cluster(agent_id: str) -> Select[tuple[str]]:
+    """Select an agent, and the others of its cluster."""
+    cluster_pk = select(agents.c.cluster_pk).where(agents.c.id == agent_id).scalar_subquery()
+    return select(agents.c.id).where((agents.c.cluster_pk == cluster_pk) | (agents.c.id == agent_id))
 
 
 def _on_machines(*columns: Any) -> Select[Any]:
