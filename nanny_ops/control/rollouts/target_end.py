@@ -104,8 +104,9 @@ def _after_rollback(run: Run, target: Target, order: StoredOrder, report: PatchR
         found = health.compare(report.probes, excused, report.service_changes, report.watch)
     broken = verification.report_of(run, target.orders.failed_check)
     if run.request.policy.undo_losses and health.loss_stays(broken.losses(), report.service_changes):
-        reason = f"{health.not_the_updates(verification.snapshot_of(run, target))} {cause_of_rollback(run, target)}"
-        return Ending(StepEnd.LOSS_STAYS, Outcome.ROLLBACK_FAILED, reason)
+        has_helped = health.blames_updates(broken, report)
+        sentence = health.after_lasting_loss(verification.snapshot_of(run, target), has_helped=has_helped)
+        return Ending(StepEnd.LOSS_STAYS, Outcome.ROLLBACK_FAILED, f"{sentence} {cause_of_rollback(run, target)}")
     reason = f"{found.after_rollback(verification.snapshot_of(run, target))} {cause_of_rollback(run, target)}"
     if found.is_acceptable:
         is_accepted = target.orders.rollback == target.orders.patch and Outcome.ROLLED_BACK in run.ring.accept

@@ -23,7 +23,7 @@ from nanny_ops.protocol.logic.health import Health
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import Protection
+from nanny_ops.protocol.patch_report import INSTALLATION, Protection
 from nanny_ops.protocol.text import clock
 
 #: Seconds that the task may take; nobody is there to give it more, and a large disk on Ceph is rewritten.
@@ -98,9 +98,13 @@ def _roll_back(context: JobContext) -> str:
     # The probes do not need the API, so its failure excuses no loss that they have seen.
     if not found.is_acceptable and (unseen := _out_of_sight(context.pve, is_worse=found.state == "worse")):
         return _leave_unchecked(context, steps.name, unseen)
-    if _are_updates_cleared(context):
-        context.remember(suspects=[])
-        raise StepFailed(Outcome.ROLLBACK_FAILED, health.not_the_updates(steps.name), end=StepEnd.LOSS_STAYS)
+    if _does_loss_stay(context):
+        has_regained = health.has_regained(result.changes(context), result.changes(context, "after_rollback"))
+        has_helped = has_regained or _has_failed_package(context)
+        if not has_helped:
+            context.remember(suspects=[])
+        reason = health.after_lasting_loss(steps.name, has_helped=has_helped)
+        raise StepFailed(Outcome.ROLLBACK_FAILED, reason, end=StepEnd.LOSS_STAYS)
     if not found.is_acceptable:
         raise StepFailed(Outcome.ROLLBACK_FAILED, found.after_rollback(steps.name))
     context.remember(end=StepEnd.ROLLED_BACK)
@@ -118,12 +122,16 @@ def _check(context: JobContext) -> Health:
     return health.compare(probes, probe.not_passed_before(context), changes, result.watch(context, "after_rollback"))
 
 
-def _are_updates_cleared(context: JobContext) -> bool:
-    """Return whether the guest went back only for losses that it still has."""
+def _has_failed_package(context: JobContext) -> bool:
+    return any(suspect.why == INSTALLATION for suspect in context.journal.facts.suspects)
+
+
+def _does_loss_stay(context: JobContext) -> bool:
+    """Return whether the guest went back for a loss that it still has."""
     watch = result.watch(context)
     if not context.plan.undo_losses or watch is None or watch.result != "broken":
         return False
-    if context.journal.facts.script_outcome is Outcome.SCRIPT_FAILED:
+    if context.journal.facts.script_outcome is Outcome.SCRIPT_FAILED and not _has_failed_package(context):
         return False
     return health.loss_stays(result.changes(context), result.changes(context, "after_rollback"))
 

@@ -38,13 +38,40 @@ class Health:
 
 
 def loss_stays(patched: Sequence[ServiceChange] | None, restored: Sequence[ServiceChange] | None) -> bool:
-    """Return whether a guest has each of its losses after the rollback too, which clears its updates."""
-    lost = [change for change in patched or () if change.lost]
-    return bool(lost) and all(any(_is_same_loss(one, other) for other in restored or ()) for one in lost)
+    """Return whether a guest has each of its losses after the rollback too, or some of them and no new one."""
+    earlier, later = _lost(patched), _lost(restored)
+    if not earlier:
+        return False
+    if all(any(_is_same_loss(one, other) for other in later) for one in earlier):
+        return True
+    left = [change for change in later if change.is_lost_now]
+    return bool(left) and all(_was_lost(change, earlier) for change in left) and has_regained(earlier, later)
+
+
+def has_regained(patched: Sequence[ServiceChange] | None, restored: Sequence[ServiceChange] | None) -> bool:
+    """Return whether a rollback has ended a loss. The updates then stay suspected, even if another loss stays."""
+    left = {(change.kind, change.name) for change in _lost(restored)}
+    return any((change.kind, change.name) not in left for change in _lost(patched))
+
+
+def blames_updates(broken: PatchReport, restored: PatchReport) -> bool:
+    """Return whether the updates have failed beside a loss that stays, by the reports before and after the rollback."""
+    return bool(broken.failed_packages()) or has_regained(broken.losses(), restored.service_changes)
+
+
+def _lost(changes: Sequence[ServiceChange] | None) -> list[ServiceChange]:
+    return [change for change in changes or () if change.lost]
+
+
+def _was_lost(later: ServiceChange, earlier: Sequence[ServiceChange]) -> bool:
+    # The ports and sockets of a service that is down have no changes of their own.
+    if later.kind in ("port", "socket") and any(one.kind == "service" and one.how in _DOWN for one in earlier):
+        return True
+    return any(_is_same_loss(one, later) for one in earlier)
 
 
 def _is_same_loss(earlier: ServiceChange, later: ServiceChange) -> bool:
-    if not later.lost or (earlier.kind, earlier.name) != (later.kind, later.name):
+    if (earlier.kind, earlier.name) != (later.kind, later.name):
         return False
     # A rollback starts the guest anew, so a service that could not start again is down by now.
     if later.how in _DOWN:
@@ -52,8 +79,10 @@ def _is_same_loss(earlier: ServiceChange, later: ServiceChange) -> bool:
     return later.how == earlier.how
 
 
-def not_the_updates(snapshot: str) -> str:
+def after_lasting_loss(snapshot: str, *, has_helped: bool) -> str:
     """Return the sentence about a guest whose loss stays."""
+    if has_helped:
+        return f"Rolled back to {snapshot}, which has ended one failure; another loss stays."
     return f"Rolled back to {snapshot}, but the loss stays, so the updates are not its cause."
 
 

@@ -509,10 +509,11 @@ def _what_broke(report: PatchReport) -> str:
     stopped_at = ", ".join(item.subject for item in report.evidence if item.kind == INSTALLATION)
     sentences = [f"The installation stopped at {stopped_at}."] if stopped_at else []
     sentences += [line for item in report.evidence if item.kind == SERVICE_LIST for line in item.lines()]
-    return " ".join(filter(None, [*sentences, _what_is_unwell(report)]))
+    return " ".join(filter(None, [*sentences, what_is_unwell(report)]))
 
 
-def _what_is_unwell(report: PatchReport) -> str:
+def what_is_unwell(report: PatchReport) -> str:
+    """Return sentences on the losses or the failed probes in a report; empty without any."""
     if lost := _losses(report):
         return _sentence(lost)
     if report.watch is not None and report.watch.result in {"broken", "degraded"}:

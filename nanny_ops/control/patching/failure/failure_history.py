@@ -37,14 +37,14 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import failure_history_store, package_store, patch_store
 from nanny_ops.control.patching.store.failure_history_store import KEY
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic import health, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text.clock import EPOCH
-from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict
 
 #: Units of a failure that are kept.
 MAX_UNITS = 16
@@ -354,6 +354,18 @@ def acquit(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
         put(tx, status, new)
 
 
+def set_loss_apart(tx: Tx, place: Place, order_id: str, symptom: str) -> None:
+    """Keep the suspects of a patch, and let its search go on beside another loss, which has outlasted the rollback."""
+    status = patch_status_store.find(tx, *place)
+    own = of(status)
+    if status is None or own.damage is None or own.damage.order_id != order_id:
+        return
+    verdict = replace(own.damage.known_verdict, breakage=Breakage(what=symptom))
+    loss = replace(own.damage, text=symptom, verdict=verdict)
+    loss = loss.adding(own.loss) if own.loss else loss
+    put(tx, status, replace(own, damage=None, loss=loss, lost_at=own.broken_at))
+
+
 def has_unreached(tx: Tx, patch: StoredOrder, own: FailureHistory) -> bool:
     """Return whether a failed patch has stopped before updates that are not held, as before an updater."""
     (report,) = _reports(tx, patch, ())
@@ -445,7 +457,7 @@ def _after(
     if verdict.level == "unknown" or not may_have_suspects(patch):  # nothing says that an update is at fault
         return new
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
-    if reports[-1].end == StepEnd.LOSS_STAYS:
+    if reports[-1].end == StepEnd.LOSS_STAYS and not health.blames_updates(reports[-1], reports[-1]):
         return new
     is_searched = bool(old.search.pools or old.search.freed)
     search = replace(old.search, limits=reading.limits(tx, patch, reports, old.search))

@@ -80,6 +80,8 @@ def _cause(tries: Tries) -> str:
         is_cleared = record.stop == "done" and bool(record.kept) and not tries.has_loss
         return "The failure has not come back, so nothing is held back." if is_cleared else ""
     causes = " ".join(held_versions.causes({(one.name, one.version): one.proof for one in record.held}))
+    if tries.has_loss:
+        causes = f"It also had another failure, which a rollback has ended. {causes}"
     if not tries.held:
         return f"{causes} The hold has ended since."
     until = held_versions.until(one.name for one in record.held)

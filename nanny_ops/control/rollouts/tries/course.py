@@ -16,12 +16,13 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.control.rollouts.tries import clones, others, progress, snapshots
+from nanny_ops.protocol.logic import health, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.search import STOPS, HeldVersion, Proof, SearchRecord, Try, TryResult
 from nanny_ops.protocol.text.clock import age_seconds
 from nanny_ops.protocol.text.plural import counted
-from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, PASSED, Breakage, TargetVerdict
 
 
 def after_round(run: Run, target: Target) -> Target:
@@ -32,13 +33,14 @@ def after_round(run: Run, target: Target) -> Target:
         return target
     verdict = rollout_verdict.of(target)
     result = _result(run, target, verdict)
+    breakage = verdict.breakage
     if result == "loss_stays":
-        failure_history.acquit(run.tx, target.place, patch.id, verdict.breakage.what if verdict.breakage else "")
+        breakage = _record_lasting_loss(run, target, breakage)
     if not record.tries and not _begins(run, target, patch, result):
         return target
     run.suspects = None
-    if verdict.breakage and (not record.symptom or result == "loss_stays"):
-        record = replace(record, symptom=replace(verdict.breakage, package="").lines())
+    if breakage and (not record.symptom or result == "loss_stays"):
+        record = replace(record, symptom=replace(breakage, package="").lines())
     record = replace(record, tries=[*record.tries, _as_try(run, target, patch, result)], stop="", detail="")
     if not _may_go_on(run, target, record):
         return _with_end(run, progress.with_record(target, record), "obstacle", "")
@@ -76,6 +78,19 @@ def after_end(run: Run, target: Target) -> None:
     if target.state == "succeeded" and (patch := order_store.find(run.tx, target.orders.patch)):
         version_limit.record(run, target, patch)  # a later round may have passed its patch, and failed at its reboot
         run.tested = None
+
+
+def _record_lasting_loss(run: Run, target: Target, breakage: Breakage | None) -> Breakage | None:
+    """Record the part of a round's breakage that has outlasted its rollback, and return that part."""
+    orders = target.orders
+    broken = verification.report_of(run, orders.failed_check or orders.patch)
+    restored = verification.report_of(run, orders.rollback_check or orders.patch)
+    if not health.blames_updates(broken, restored):
+        failure_history.acquit(run.tx, target.place, orders.patch, breakage.what if breakage else "")
+        return breakage
+    symptom = judge.what_is_unwell(restored)[: judge.MAX_DETAIL]
+    failure_history.set_loss_apart(run.tx, target.place, orders.patch, symptom)
+    return Breakage(what=symptom)
 
 
 def _reason(target: Target, patch: StoredOrder) -> str:
