@@ -81,7 +81,7 @@ def test_a_package_that_fails_in_the_repair_of_a_cut_off_run_is_named_and_blocks
     guest: Root, has_earlier: bool
 ) -> None:
     publish(guest, "vendor", [*OLD, *NEW] if has_earlier else NEW)
-    assert guest.run("dpkg --unpack /srv/vendor/pool/app_2*.deb").returncode == 0
+    assert guest.run("dpkg --unpack /srv/vendor/pool/app_2*.deb").exit_code == 0
     code, _, notes = guest.patch("--put-back", "--repair")
     assert code == 100, guest.said
     assert [one.name for one in notes.failed] == ["app"]
