@@ -60,6 +60,8 @@ class Start:
     visited_megabytes: float
     #: CPU seconds of the visit's most expensive list or page.
     slowest: float
+    #: CPU seconds of the first request for ``/openapi.json``, after that visit.
+    document: float
 
 
 def start() -> Start:
@@ -74,7 +76,9 @@ def start() -> Start:
             before = cpu_seconds(plane.pid)
             http.get(path).raise_for_status()
             slowest = max(slowest, cpu_seconds(plane.pid) - before)
-        return Start(cpu, held / MB, cpu_seconds(plane.pid), memory(plane.pid).rss / MB, slowest)
+        visited_cpu, visited = cpu_seconds(plane.pid), memory(plane.pid).rss
+        http.get("/openapi.json").raise_for_status()
+        return Start(cpu, held / MB, visited_cpu, visited / MB, slowest, cpu_seconds(plane.pid) - visited_cpu)
 
 
 def start_figures(times: int) -> list[Figure]:
@@ -86,6 +90,7 @@ def start_figures(times: int) -> list[Figure]:
         Figure("serve with a first visit, CPU", min(one.visited_cpu for one in starts), "s"),
         Figure("serve after a first visit, RSS", min(one.visited_megabytes for one in starts), "MB"),
         Figure("its most expensive request, CPU", min(one.slowest for one in starts), "s"),
+        Figure("the first /openapi.json, CPU", min(one.document for one in starts), "s"),
     ]
 
 

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 
 from fastapi import Request
 from fastapi.responses import HTMLResponse
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from jinja2 import Environment, FileSystemLoader, StrictUndefined, Template
 
 from nanny_ops import __version__
 from nanny_ops.control.accounts.principal import Person, Role
@@ -103,12 +103,19 @@ def _sign(request: Request, value: str) -> str:
     return hmac.digest(browser.csrf_token(request).encode(), value.encode(), "sha256").hex()[:32]
 
 
+def template(name: str) -> Template:
+    """Return a template. The macros that all of them share are compiled for the first page, and not at the start."""
+    if "ui" not in TEMPLATES.globals:
+        TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module
+    return TEMPLATES.get_template(name)
+
+
 def render(request: Request, person: Person | None, name: str, values: Mapping[str, Any]) -> HTMLResponse:
     """Render a template; the page of a refused form has the status of its error."""
     view = View(request, person)
     token = _VIEW.set(view)
     try:
-        text = TEMPLATES.get_template(name).render({"person": person, **values})
+        text = template(name).render({"person": person, **values})
     finally:
         _VIEW.reset(token)
     text = sub_path.in_page(text, sub_path.prefix_of(services_of(request).settings))
@@ -150,4 +157,3 @@ TEMPLATES.filters.update(
 TEMPLATES.globals.update(view=_VIEW.get, static=asset.url_of, menu_for=navigation.menu_for, version=__version__)
 TEMPLATES.globals.update(node_url=node_url, terms=terms, schedule_words=schedule_words)
 TEMPLATES.globals.update(can_lose=losing_forms.find)
-TEMPLATES.globals["ui"] = TEMPLATES.get_template("ui.html").module

@@ -73,8 +73,8 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
         for method, order in operations.items():
             _secure(path, method, order)
             _refuse(path, order)
-    text = json.dumps(document)
-    for name in [name for name in parts["schemas"] if f'/schemas/{name}"' not in text]:
+    used = set(re.findall(r'/schemas/([^"/]+)"', json.dumps(document)))
+    for name in parts["schemas"].keys() - used:
         del parts["schemas"][name]  # FastAPI's own errors, and responses that a route describes itself
     generated_clients.prepare(document)
     return document
@@ -83,14 +83,15 @@ def complete(document: dict[str, Any]) -> dict[str, Any]:
 def _named(document: dict[str, Any]) -> dict[str, Any]:
     """Name the page schema of Agent AgentList instead of Listed_Agent_."""
     text = json.dumps(document)
+    # Each pattern begins with fixed text, which a search finds many times faster.
     for found, name in (
-        (r"Listed_(\w+?)(?:Row)?_", r"\1List"),
-        (r"Envelope_(\w+?)_", r"\1Envelope"),
-        (r"Body_login_by_form", "LoginForm"),
-        (r"(\w+)-Input", r"\1Input"),
-        (r"(\w+)-Output", r"\1"),
+        (r'Listed_(\w+?)(?:Row)?_"', r'\1List"'),
+        (r'Envelope_(\w+?)_"', r'\1Envelope"'),
+        ('Body_login_by_form"', 'LoginForm"'),
+        ('-Input"', 'Input"'),
+        ('-Output"', '"'),
     ):
-        text = re.sub(rf'(?<=["/]){found}(?=")', name, text)
+        text = re.sub(found, name, text)
     named: dict[str, Any] = json.loads(text)
     return named
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from fastapi import Request
@@ -36,7 +36,6 @@ PART_HEADERS_CAP = 8 * 1024
 MAX_PARTS = 64
 #: Seconds that one upload may take.
 UPLOAD_TIMEOUT = 600
-METADATA = TypeAdapter(ResultMetadata)
 #: Parts of a form that are outputs, and those that are read into memory with their cap in bytes.
 FILES: Mapping[str, Stream] = {stream: stream for stream in STREAMS}
 TEXTS: Mapping[str, int] = {"metadata": METADATA_CAP}
@@ -131,11 +130,17 @@ async def receive(request: Request, form: "Form", cap: int) -> None:
     form.check_end()
 
 
+@cache
+def _metadata_validator() -> TypeAdapter[ResultMetadata]:
+    """Build the largest validator at the first result, so that the start does not wait for it."""
+    return TypeAdapter(ResultMetadata)
+
+
 def read_metadata(text: bytes) -> ResultMetadata:
     """Check the part ``metadata``. Raises TooLarge, and ValidationFailed that names the field."""
     check_values(text, LARGE_REPORT.values)
     try:
-        return METADATA.validate_json(text)
+        return _metadata_validator().validate_json(text)
     except ValidationError as error:
         errors = error.errors(include_url=False, include_input=False, include_context=False)
         if errors[0]["type"] == "json_invalid":

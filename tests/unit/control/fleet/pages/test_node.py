@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 import pytest
 from fastapi.testclient import TestClient
 
-from nanny_ops.control.console.view import TEMPLATES
+from nanny_ops.control.console.view import template
 from tests.support.console_site import Reporter
 from tests.support.operator_client import sign_in_as
 
@@ -28,4 +28,4 @@ def test_the_list_shows_the_updates_of_each_node(console: TestClient, fleet: Tes
 
 @pytest.mark.parametrize(("word", "tone"), [("PASSED", "ok"), ("FAILED!", "bad"), ("DEGRADED", "bad"), ("", "unknown")])
 def test_only_a_healthy_disk_looks_healthy(word: str, tone: str) -> None:
-    assert f'class="badge dot {tone}"' in TEMPLATES.get_template("target_parts.html").module.health("/dev/sda", word)
+    assert f'class="badge dot {tone}"' in template("target_parts.html").module.health("/dev/sda", word)
