@@ -8,6 +8,8 @@ from nanny_ops.installer.host import Host
 
 JOB, COPIES = "/etc/cron.hourly/nanny-ops-backup-copy", "/var/backups/nanny-ops-copies"
 NAME = r"nanny-ops-[0-9]{8}T[0-9]{6}Z\.tar\.gz"
+#: The member of a backup that has the id of its data directory.
+HOME = "data/playbooks/home"
 #: The container may have been taken over, so the node checks the name, bounds size and time, and unpacks nothing.
 _SCRIPT = r"""#!/bin/bash
 # Copies the newest backup of nanny-ops out of its container, and keeps 3. './run install' writes this file anew.
@@ -42,13 +44,25 @@ if ! inside cat {source}/"$name" | head -c $room >"$part" || (($(stat -c %s "$pa
 fi
 sync "$part"
 mv "$part" "$name"
+# A control plane that has lost its data directory starts as a new one, and its backups must not displace all others.
+home=$(inside tar -xzOf {source}/"$name" {home} | head -c 100 | tr -cd 'a-z0-9-') || home=
+if [[ $home ]]; then
+    if [[ -s .last ]] && read -r last_home last <.last && [[ $last_home != "$home" && -e $last ]]; then
+        mkdir -p earlier
+        mv "$last" earlier/
+        ls -t earlier/nanny-ops-*.tar.gz | tail -n +4 | xargs -r rm --
+        echo "nanny-ops in container $vmid has another data directory than at its last backup." \
+            "If its data is lost, restore $PWD/earlier/$last; otherwise you may delete that file." >&2
+    fi
+    echo "$home $name" >.last
+fi
 ls -t nanny-ops-*.tar.gz | tail -n +4 | xargs -r rm --
 """
 
 
 def script(vmid: int, source: str) -> str:
     """Return the job for a container; ``source`` is its directory of backups."""
-    return _SCRIPT.format(vmid=vmid, note=NOTE, source=shlex.quote(source), name=NAME, copies=COPIES)
+    return _SCRIPT.format(vmid=vmid, note=NOTE, source=shlex.quote(source), name=NAME, copies=COPIES, home=HOME)
 
 
 def set_up(node: Host, vmid: int, source: str) -> None:
