@@ -1,5 +1,6 @@
 """Backup and restore of a control plane's data: ``nanny-ops db backup`` and ``db restore``."""
 
+import errno
 import os
 import stat
 import tempfile
@@ -16,6 +17,7 @@ from nanny_ops.cli.operator.server.recovery.kept_file import BEFORE, keep_databa
 from nanny_ops.cli.operator.server.recovery.restored_files import Plan
 from nanny_ops.cli.operator.server.serve import bind
 from nanny_ops.cli.terminal import losses
+from nanny_ops.cli.terminal.table import warn
 from nanny_ops.control.admin import backup, pairing, planes, restore_notice
 from nanny_ops.control.admin.backup import DATA, DATABASE, HOME, Manifest
 from nanny_ops.control.db import schema, storage_fault
@@ -146,7 +148,12 @@ def _require_stopped(installation: Installation) -> None:
     try:
         bind(settings).close()
     except SettingsError as error:
-        raise SettingsError(f"{error.message} {advice}") from error
+        # No control plane runs on an address that this machine lacks.
+        code = error.__cause__.errno if isinstance(error.__cause__, OSError) else None
+        if code == errno.EADDRINUSE:
+            raise SettingsError(f"{error.message} {advice}") from error
+        if code != errno.EADDRNOTAVAIL:
+            raise SettingsError(f"{error.message} Check the settings host and port, and restore as root.") from error
     present = settings.data_dir / DATABASE["sqlite"]
     with installation.as_service():
         if pairing.kind_of(settings) == "sqlite" and is_sqlite_open(present):  # such as after "serve --port"
@@ -263,7 +270,8 @@ def _restore_sqlite(data_dir: Path, fresh: Path, *, force: bool) -> None:
     present = data_dir / DATABASE["sqlite"]
     if present.exists() and not force:
         raise SettingsError(f"{present} already exists; --force replaces it and keeps it as *{BEFORE}.")
-    keep_database(present)
+    if log := keep_database(present):
+        warn(f"The newest changes of the replaced database are in its write-ahead log, which is kept as {log}.")
     for suffix in ("-wal", "-shm"):
         present.with_name(present.name + suffix).unlink(missing_ok=True)
     fresh.replace(present)

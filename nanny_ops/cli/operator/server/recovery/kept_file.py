@@ -23,16 +23,15 @@ def make_room(replaced: Path) -> Path:
     return kept
 
 
-def keep_database(replaced: Path) -> None:
-    """Keep a SQLite database with its write-ahead log, as one file if it can be copied. Raises OSError."""
+def keep_database(replaced: Path) -> Path | None:
+    """Keep a SQLite database; return the path of its write-ahead log if that is kept apart. Raises OSError."""
     if replaced.exists():
         kept = make_room(replaced)
         if replaced.stat().st_size:  # SQLite would delete the log of an empty file
             kept.touch(mode=0o600)
             with suppress(SettingsError):  # neither damage nor a disk that is too full for a copy may prevent a restore
                 copy_sqlite(replaced, kept)
-                return
+                return None
         replaced.replace(kept)
     log = replaced.with_name(f"{replaced.name}-wal")
-    if log.exists():
-        log.rename(make_room(log))
+    return log.rename(make_room(log)) if log.exists() else None

@@ -1,17 +1,20 @@
 """``nanny-ops db backup`` and ``db restore`` on the embedded database."""
 
+import errno
 import json
 import socket
 import sqlite3
 from contextlib import closing
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.accounts.user import app as people
 from nanny_ops.cli.operator.server.db import app
+from nanny_ops.cli.operator.server.recovery import kept_file
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.app import open_database
 from nanny_ops.control.patching.store import hold_store
@@ -76,7 +79,7 @@ def test_a_damaged_database_is_replaced_and_kept_as_it_is(tmp_path: Path, kept: 
 def test_the_log_of_a_lost_database_is_kept(tmp_path: Path, kept: Path, lose: Any) -> None:
     lose(tmp_path / "data/nanny-ops.db")
     (tmp_path / "data/nanny-ops.db-wal").write_text("the newest data")
-    assert db(tmp_path, "restore", "--force", str(kept)).exit_code == 0
+    assert "nanny-ops.db-wal.before-restore" in db(tmp_path, "restore", "--force", str(kept)).stderr
     assert (tmp_path / "data/nanny-ops.db-wal.before-restore").read_text() == "the newest data"
 
 
@@ -194,3 +197,25 @@ def test_a_restore_heeds_the_settings_from_the_environment(tmp_path: Path) -> No
     assert (at_home.exit_code, own.read_text()) == (0, "")
     assert "The agents" not in at_home.output
     assert "as soon as http://127.0.0.1:0 leads" in db(tmp_path, *restore, NANNY_CONFIG=str(other)).output
+
+
+def test_only_a_taken_port_makes_a_restore_advise_a_stop(
+    tmp_path: Path, kept: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refusal(code: int) -> BaseException | None:
+        monkeypatch.setattr(socket.socket, "bind", Mock(side_effect=OSError(code, "no")))
+        return db(tmp_path, "restore", "--force", str(kept)).exception
+
+    assert "Stop the control plane" in str(refusal(errno.EADDRINUSE))
+    assert "restore as root" in str(refusal(errno.EACCES))
+    assert refusal(errno.EADDRNOTAVAIL) is None
+
+
+def test_without_room_for_a_copy_the_database_and_its_log_are_renamed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(kept_file, "copy_sqlite", Mock(side_effect=SettingsError("database or disk is full")))
+    for name in ("db", "db-wal"):
+        (tmp_path / name).write_text(name)
+    assert kept_file.keep_database(tmp_path / "db").read_text() == "db-wal"
+    assert (tmp_path / "db.before-restore").read_text() == "db"
