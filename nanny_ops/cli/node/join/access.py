@@ -61,6 +61,10 @@ class Present:
         """Return the names of a user's tokens."""
         return set(self.users.get(user, {}).get("tokens") or ())
 
+    def shared_users(self, node: str) -> set[str]:
+        """Return the users that have a token beside that of a node."""
+        return {user for user in self.users if self.tokens(user) - {token_name(node)}}
+
     def separated_tokens(self, user: str) -> list[str]:
         """Return the IDs of the nodes' tokens that hold only what is granted both to them and to their user."""
         tokens = self.users.get(user, {}).get("tokens") or {}
@@ -220,7 +224,7 @@ def _is_fit(present: Present, user: str, name: str) -> bool:
 def plan_removal(present: Present, node: str) -> Iterator[Step]:
     """Yield the steps that remove a node's tokens, and with the last tokens the users and their roles."""
     name = token_name(node)
-    shared = {user for user in present.users if present.tokens(user) - {name}}
+    shared = present.shared_users(node)
     for user in present.users:
         # Deleting only the user would leave the secret of its token in priv/token.cfg.
         if name in present.tokens(user):

@@ -14,6 +14,7 @@ from nanny_ops.cli.node.join.step import Step
 from nanny_ops.cli.node.status import agent_id_of
 from nanny_ops.cli.terminal.exit_code import DONE, FAILED
 from nanny_ops.errors import MachineError, NannyError
+from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 
 GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
@@ -60,15 +61,27 @@ def _plan(settings: Settings, dependencies: Dependencies, found: Cluster | None)
     steps.append(Step("Wait until no job runs", installation.wait_for_jobs))
     if settings.url and settings.token_path.exists():
         steps.append(Step(f"Revoke the agent at {settings.url}", partial(_revoke, settings, dependencies)))
-    if found and (removals := list(access.plan_removal(access.read_present(Pvesh()), found.node))):
+    if found and (removals := _plan_in_cluster(settings.pmxcfs_root, access.read_present(Pvesh()), found.node)):
         require_quorum(found)
         steps += removals
     if APT_CACHE.exists():
-        steps.append(Step(f"Remove {APT_CACHE}", partial(step.must, "rm", "-rf", "--", str(APT_CACHE))))
+        steps.append(_removal(APT_CACHE))
     if installation.installed_version():
         text = f"Purge the package {installation.PACKAGE}, with its settings, policy, saved tokens and state"
         steps.append(Step(text, installation.purge))
     return steps
+
+
+def _plan_in_cluster(pmxcfs: Path, present: access.Present, node: str) -> list[Step]:
+    """Return the steps that need quorum. The records of recent updates stay while another node has a token."""
+    steps = list(access.plan_removal(present, node))
+    if (pmxcfs / SHARED_FOLDER).exists() and not present.shared_users(node):
+        steps.append(_removal(pmxcfs / SHARED_FOLDER))
+    return steps
+
+
+def _removal(folder: Path) -> Step:
+    return Step(f"Remove {folder}", partial(step.must, "rm", "-rf", "--", str(folder)))
 
 
 def _revoke(settings: Settings, dependencies: Dependencies) -> None:
