@@ -128,7 +128,8 @@ def _to_try(
     if not progress.symptoms:
         raise Conflict(
             f"No check sees a clear fault on {machine.name}, so a search could not tell its end. "
-            f"Give a check that shows it with --probe (probes), or name the package; {listing}.",
+            f"Choose the update yourself; {listing}. "
+            "On the command line and in the API, --probe (probes) gives the search a check that shows the fault.",
             refusal="no_symptom",
         )
     key = (machine.agent.id, machine.target.name)

@@ -24,10 +24,10 @@ from nanny_ops.protocol.watch import END
 
 app = Noun(
     "Patch hosts and guests. A guest gets a snapshot, is rolled back if a service fails, and is rebooted if required.",
-    cls=with_default("now"),
+    cls=with_default("now", are_names=patch_downgrade.is_patch_of_namesake),
 )
 app.command("now")(patch_now.now)
-app.command("downgrade")(patch_downgrade.downgrade)
+app.command(patch_downgrade.VERB)(patch_downgrade.downgrade)
 app.command("run")(patch_run.run)
 app.add_typer(patch_batch.app, name="batch")
 COLUMNS: dict[str, Column] = {

@@ -10,16 +10,18 @@ import typer
 
 from nanny_ops.cli.operator.patching import patch_choice, patch_wait
 from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.hints.typed_line import TypedLine
 from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, SettingsError
+from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.text.plural import counted, first_of
 
+VERB = "downgrade"
 COLUMNS: dict[str, Column] = {
     "update": "source",
     "used by": "used_by",
@@ -79,6 +81,19 @@ def downgrade(
         else:
             _confirm(plan, yes=yes)
             _follow(client, plan, client.place_downgrade(request, key=str(uuid.uuid4())), as_json=as_json)
+
+
+def is_patch_of_namesake(line: TypedLine) -> bool:
+    """Return whether the verb and all further words name guests or hosts, which such a line has patched up to 0.6.0."""
+    if line.unknown or line.arguments[:1] != [VERB]:
+        return False
+    try:
+        with connect() as client:
+            for name in patch_choice.split_values(line.arguments):
+                find_target(client, name, host="--host" in line.options)
+    except (NotFound, SettingsError):  # without a login, a mistake of usage is still told first
+        return False
+    return True
 
 
 def _show_updates(plan: DowngradePlan, target: list[str]) -> None:

@@ -117,11 +117,18 @@ class NounGroup(TyperGroup):
             self.commands[verb].hidden = True
 
 
-def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d") -> type[NounGroup]:
+def with_default(
+    verb: str,
+    *,
+    before_argument: str = "",
+    argument: str = r".*\d",
+    are_names: Callable[[typed_line.TypedLine], bool] = lambda _line: False,
+) -> type[NounGroup]:
     """Return a group whose verb may be left out: ``patch 107`` is ``patch now 107``.
 
     ``before_argument`` is the verb in its place where the first word is no option and matches ``argument``; by default
-    it must have a digit, as an ID has.
+    it must have a digit, as an ID has. ``are_names`` says whether a line is for ``verb`` although its first word is
+    another verb too.
     """
 
     class DefaultVerb(NounGroup):
@@ -132,6 +139,9 @@ def with_default(verb: str, *, before_argument: str = "", argument: str = r".*\d
 
         def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
             is_for_group = args[0] in {"--help", "-h", *self.commands} if args else self.no_args_is_help
+            is_for_group = is_for_group and (
+                ctx.resilient_parsing or not are_names(typed_line.read(self.commands[verb].params, args))
+            )
             if is_for_group or (ctx.resilient_parsing and not args):  # completion offers the verbs
                 return super().parse_args(ctx, args)
             chosen = self.implied_verb(args)

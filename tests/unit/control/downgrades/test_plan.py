@@ -15,7 +15,7 @@ import pytest
 from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
-from nanny_ops.cli.operator.patching import patch, patch_downgrade
+from nanny_ops.cli.operator.patching import patch, patch_downgrade, patch_now
 from nanny_ops.client import Client
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.accounts.store.team_store import DEFAULT
@@ -23,6 +23,7 @@ from nanny_ops.control.advisories.feeds import catalogue as feed_catalogue
 from nanny_ops.control.advisories.refresh import Delivery, Refresher
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.agents.policy import PolicyReport
@@ -151,6 +152,7 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     page = f"{guest}/downgrade"
     assert page in console.get(guest).text
     assert re.search(r"\?search=true.*\?packages=openssl", console.get(page).text, re.DOTALL)
+    assert "<td>1 → 2</td>" in console.get(page).text
     assert "removes a security fix" in console.get(f"{page}?packages=openssl&allow_vendor=False").text
     assert submit(sign_in_as(node.http, "viewer"), page, page, packages="openssl").status_code == 403
     assert sign_in_as(node.http, "operator", "other").get(page).status_code == 404
@@ -184,3 +186,21 @@ def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> N
     (snapshot,) = node.http.get("/api/snapshots").json()["items"]
     preview = node.http.get(f"/api/snapshots/{snapshot['id']}/rollback").json()
     assert "keep all data, run 'nanny-ops patch downgrade 100'" in preview["warnings"][0]
+
+
+@pytest.mark.parametrize(
+    ("words", "is_patch"),
+    [("", True), ("--yes --exclude nginx", True), ("100 -y", True), ("100 nginx", False), ("100 --search", False)],
+)
+def test_a_guest_named_downgrade_is_patched_as_before_that_verb_existed(
+    node: Node, command: Command, monkeypatch: pytest.MonkeyPatch, words: str, is_patch: bool
+) -> None:
+    patched = []
+    monkeypatch.setattr(patch_now, "connect", patch_downgrade.connect)
+    monkeypatch.setattr(patch_now, "_patch", lambda _, found, *_more: patched.extend(one.name for one in found))
+    command(words)
+    assert patched == []
+    renaming = guests.update().where(guests.c.vmid == 100).values(name="downgrade")
+    node.http.app.state.control.database.write_now(lambda tx: tx.connection.execute(renaming))
+    command(words)
+    assert patched == (["downgrade"] if is_patch else [])
