@@ -41,7 +41,7 @@ read_state() { # sets "indexed" and "state"
     described=$(describe_indexes "$lists")
     indexed=$(printf '%s\n' "$settings" "$described" | digest)
     state=$({
-        echo "$indexed"
+        echo "$indexed${NANNY_KEEP_DOWNGRADES:-}" # that variable decides which preferences apt reads
         uname -r
         sha256sum "$status" "$marks" "$root/etc/machine-id" "$root/var/lib/dbus/machine-id" 2>/dev/null
     } | digest)

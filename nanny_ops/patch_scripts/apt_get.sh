@@ -24,9 +24,11 @@ own_pins() {
 }
 
 # This file keeps a version that was taken back from the target's own updates. For a patch the control plane holds that
-# version, and an administrator may release it there; so apt gets a folder with all other preferences.
+# version, and an administrator may release it there; so apt gets a folder with all other preferences. Ansible's role
+# has no control plane, and sets NANNY_KEEP_DOWNGRADES; a variable does no harm to an administrator's own script.
 downgrade_pins=00-nanny-ops-downgrades
 without_downgrade_pins() {
+    [ -z "${NANNY_KEEP_DOWNGRADES:-}" ] || return 0
     [ -f "${preference_parts:-}/$downgrade_pins" ] && mkdir -p "$work/preferences.d" || return 0
     ln -s -f "$preference_parts"/* "$work/preferences.d/" && rm "$work/preferences.d/$downgrade_pins" &&
         echo "Dir::Etc::preferencesparts \"$work/preferences.d\";"

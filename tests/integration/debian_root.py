@@ -1,7 +1,7 @@
 """The shipped apt script on each Debian that is still met, in a process namespace of its own, under three shells."""
 
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from nanny_ops.lab.guests import demo_guest
@@ -31,12 +31,14 @@ class Root:
     said: str = ""
     #: All of the last run's stdout.
     printed: str = ""
+    #: The script's variables beside PATH.
+    environment: dict[str, str] = field(default_factory=dict)
 
     def start(self, *words: str) -> ProcessResult:
         """Run the script, which need not reach its end."""
         spaces = ["unshare", "--mount", "--pid", "--fork", f"--mount-proc={self.path}/proc"]
         argv = [*spaces, "chroot", str(self.path), *self.shell, "/root/apt.sh", *words]
-        return run(argv, timeout=100, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"})
+        return run(argv, timeout=100, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", **self.environment})
 
     def patch(self, *words: str) -> tuple[int | None, list[str], Notes]:
         """Run the script: its exit code, the packages it names, and its notes."""

@@ -1,5 +1,7 @@
 """The apt script installs exactly the named saved packages, or refuses; and a kill loses nothing. With the real apt."""
 
+from dataclasses import replace
+
 import pytest
 
 from nanny_ops.machine.procedure.disk_space import SAVED_PACKAGES
@@ -77,6 +79,8 @@ def test_the_guest_s_own_upgrade_skips_only_the_version_that_was_taken_back(gues
     shell(guest, "apt-get -y dist-upgrade")
     assert versions(guest) == ["1", "1", "2"]
     assert guest.patch("--dry-run")[1] == ["app", "lib"], "for a patch the control plane's hold decides"
+    code, names, notes = replace(guest, environment={"NANNY_KEEP_DOWNGRADES": "1"}).patch()  # as the role runs it
+    assert (code, names, {one.name: one.why for one in notes.left}) == (0, [], {"app": "pinned", "lib": "pinned"})
     guest.write("/etc/apt/preferences.d/own", "Package: app lib\nPin: version 2\nPin-Priority: -1\n")
     assert guest.patch("--dry-run")[1] == [], "the admin's pins still count"
     publish(guest, "vendor", source("3"))

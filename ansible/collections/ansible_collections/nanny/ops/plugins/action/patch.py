@@ -62,6 +62,7 @@ class ActionModule(ActionBase):
             self._display.warning(NO_PROTECTION + " Only an agent can protect a guest; see nanny.ops.order.")
         environment = {}
         self._compute_environment_string(environment)
+        environment["NANNY_KEEP_DOWNGRADES"] = "1"  # no control plane holds these versions here
         run = ScriptRun(self._execute, self._reset, time.sleep, "nanny-run-" + uuid.uuid4().hex, environment)
         try:
             system, _boot_id = run.inspect()
