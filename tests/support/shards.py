@@ -161,7 +161,7 @@ SHARDS = (
         "upkeep",
         files=(
             *_tests("e2e", "snapshot_prune", "fleet_facts", "maintenance_report"),
-            *_tests("integration", "guest_reboot", "proxmox_orders", "collector"),
+            *_tests("integration", "guest_reboot", "proxmox_orders", "collector", "selected_guests"),
             *_tests("unit/control/schedules", "year"),
         ),
     ),

@@ -24,6 +24,15 @@ def not_running(status: str, node: str) -> str:
     return without_status(node) if status == UNKNOWN else "It is not running."
 
 
+def suspension(guest: DownGuest) -> str:
+    """Return why a VM that somebody has paused or hibernated is never started; empty for any other guest."""
+    if guest.lock == "suspended":
+        return "It is hibernated, and a patch would end its saved session; resume it first."
+    if guest.status in {"paused", "suspended"} and not interruption(guest):
+        return f"It is {guest.status}; resume it first."
+    return ""
+
+
 def interruption(guest: DownGuest) -> str:
     """Return why a guest is down only until a task or the HA manager starts it again; empty if nothing shows that.
 

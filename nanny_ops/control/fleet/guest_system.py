@@ -16,6 +16,9 @@ from nanny_ops.protocol.pve.guest import agent_lacks
 
 #: Section of a report with data of guest agents.
 SECTION = "guest.agent"
+#: The system whose script is tried in a stopped VM whose own is unknown. Each shipped script reports the
+#: system that it finds, and changes nothing on another one.
+FIRST_GUESS = "debian"
 _PATH = re.compile(r"/vms/\d+")
 
 
@@ -75,7 +78,7 @@ def _reason(tx: Tx, guest: Guest) -> str:
     if guest.status == guest_status.UNKNOWN:
         return guest_status.without_status(guest.node)
     if guest.status != "running":
-        return "Its guest agent reports it while the machine runs; start the machine first."
+        return "Its guest agent reports it while the machine runs; start the machine first, or use --start-stopped."
     if line is not None and line.state == "forbidden":
         return agent_lacks(line.privilege, guest.vmid)
     return "Its guest agent is queried every few minutes; try again later."

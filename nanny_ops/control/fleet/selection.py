@@ -15,9 +15,10 @@ from nanny_ops.control.fleet import guest_status, left_alone, missing_agent
 from nanny_ops.control.fleet.presence.absence import Absences
 from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, selection_store, snapshot_store
 from nanny_ops.control.fleet.store.patch_status_store import Pending, host_key
-from nanny_ops.control.fleet.store.selection_store import GuestSummary
+from nanny_ops.control.fleet.store.selection_store import DownGuest, GuestSummary
 from nanny_ops.control.support.validators import tags
 from nanny_ops.errors import NoScriptForTarget, ValidationFailed
+from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select, Skipped, SkipReason
 
@@ -49,7 +50,7 @@ class Candidate:
     agent: Agent | None
     pending: Pending | None
     guest: GuestSummary | None = None
-    #: The distribution that the guest agent of a virtual machine reports.
+    #: The distribution of a virtual machine, by its guest agent or its last check.
     system: str = ""
 
     @property
@@ -114,6 +115,7 @@ def choose(
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
     With ``can_wait``, a guest that is down only for a moment is a target too, as for a rollout, which waits for it.
+    So is a stopped VM whose system has yet to decide, since a rollout reads that first.
     With ``patching``, the guests that an admin has excluded are left out.
     ``places`` narrows them down, since several clusters may have the same VMID. With ``scopes``, the agents of other
     scopes are not read, so that their hosts are left out and their guests have no agent.
@@ -124,7 +126,9 @@ def choose(
     down = cache(lambda: selection_store.down_guests(tx, team_id))
     absences = Absences(tx, team_id)
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
-        if not _matches(candidate, wanted, ranges) or (places is not None and candidate.place not in places):
+        is_undecided = _is_os_undecided(candidate, wanted, unwanted, patching)
+        criteria = replace(wanted, os=[]) if is_undecided else wanted
+        if not _matches(candidate, criteria, ranges) or (places is not None and candidate.place not in places):
             continue
         if patching is not None and (alone := _left_alone(candidate, wanted, patching)):
             found.skipped.append(alone)
@@ -135,18 +139,24 @@ def choose(
             is_interrupted = state is not None and bool(guest_status.interruption(state))
             if is_interrupted or candidate.place in rebooting():
                 reason = _skip_reason(tx, candidate, wanted, start_stopped=True)
+        if patching is not None and candidate.guest is not None and candidate.guest.status != "running":
+            needs_os = is_undecided and patching.terms.mode == "apply" and not can_wait
+            reason = _reason_of_stopped(candidate, down().get(candidate.place), reason, needs_os=needs_os)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
             reason = ("excluded", "The selection leaves it out.")
         if reason is None:
             found.targets.append(candidate)
             continue
         left_out = _with_way_out(tx, candidate, skipped(candidate, *reason), absences, patching)
-        if reason[0] == "unknown_updates":  # no dry run would find those of a guest that is left alone
-            left_out = _with_kept_by(tx, candidate, left_out)
-        found.skipped.append(left_out)
+        found.skipped.append(_with_kept_by(tx, candidate, left_out))
         if reason[0] in FOR_STATUS:
             query_service.record_not_running(team_id, candidate.place[0])
     return found
+
+
+def fits_by_os(candidate: Candidate, wanted: Select, unwanted: Select) -> bool:
+    """Return whether the system of a target is wanted, and not excluded."""
+    return (not wanted.os or _runs(candidate, wanted.os)) and not _runs(candidate, unwanted.os)
 
 
 def all_candidates(tx: Tx, team_id: str) -> list[Candidate]:
@@ -195,8 +205,8 @@ def _left_alone(candidate: Candidate, wanted: Select, patching: Patching) -> Ski
 
 
 def _with_kept_by(tx: Tx, candidate: Candidate, left_out: Skipped) -> Skipped:
-    """Return the record of a skipped guest with what keeps it current, if it is left alone."""
-    if candidate.guest is None:
+    """Return the record of a skipped guest; if it is left alone, with that in place of the advice of a dry run."""
+    if candidate.guest is None or left_out.why not in {"unknown_updates", "no_script"}:
         return left_out
     alone = left_alone.of_guests(tx, [candidate.guest.id]).get(candidate.guest.id)
     return replace(left_out, reason=alone.reason, kept_by=alone.kept_by) if alone else left_out
@@ -315,12 +325,38 @@ def _answers(candidate: Candidate, wanted: Select, ranges: list[range]) -> Itera
     if wanted.clusters:
         yield bool(set(candidate.cluster).intersection(wanted.clusters))
     if wanted.os:
-        yield bool(
-            set(candidate.os).intersection(DISTRIBUTION_ALIASES.get(word.lower(), word.lower()) for word in wanted.os)
-        )
+        yield _runs(candidate, wanted.os)
     if wanted.updates:
         # A target with unknown updates may have some, so it is listed as skipped.
         yield candidate.pending is None or _has_updates(candidate, wanted.updates)
+
+
+def _runs(candidate: Candidate, systems: Iterable[str]) -> bool:
+    return not set(candidate.os).isdisjoint(DISTRIBUTION_ALIASES.get(word.lower(), word.lower()) for word in systems)
+
+
+def _is_os_undecided(candidate: Candidate, wanted: Select, unwanted: Select, patching: Patching | None) -> bool:
+    """Return whether only the start of a VM for this patch can show if the selection takes its system."""
+    if not (wanted.os or unwanted.os) or patching is None or candidate.guest is None:
+        return False
+    is_started = patching.terms.start_stopped and candidate.guest.status == "stopped"
+    return is_started and candidate.kind == "qemu" and not patching.terms.script_id and not named(candidate.os)
+
+
+def _reason_of_stopped(
+    candidate: Candidate, state: DownGuest | None, reason: tuple[SkipReason, str] | None, *, needs_os: bool
+) -> tuple[SkipReason, str] | None:
+    """Return why a guest that does not run gets no patch; ``reason`` is what speaks against any order."""
+    if reason is not None and reason[0] not in {"stopped", "unknown_updates"}:
+        return reason
+    if state is not None and (suspension := guest_status.suspension(state)):
+        return "stopped", suspension
+    dry_run = f"'nanny-ops patch {_vmid(candidate)} --dry-run --start-stopped'"
+    if reason is not None and reason[0] == "unknown_updates":
+        return reason[0], f"Nothing is known of its updates, since it is stopped; run {dry_run}."
+    if reason is None and needs_os:
+        return "no_script", f"The selection depends on its operating system, which is not known yet; run {dry_run}."
+    return reason
 
 
 def _is_named(name: str, patterns: Collection[str]) -> bool:

@@ -126,7 +126,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         _refuse_held([*request.only, *request.include_held], held)
-        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request.script_id))
+        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request))
         spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
         spec = _with_checks(tx, spec, person, agent, key, now)
         if not spec.is_only_regression_check:
@@ -468,17 +468,19 @@ def _refuse_left_alone(tx: Tx, person: Person, agent: Agent, target: Target, mod
         raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
 
 
-def _choose_script(tx: Tx, agent: Agent, target: Target, script_id: str) -> Script:
+def _choose_script(tx: Tx, agent: Agent, target: Target, request: PatchRequest) -> Script:
     """Return the script that is named, or the shipped one for the target, in a version that its node allows."""
-    if script_id:
-        return scripts.named(tx, script_id, [agent.team_id])
+    if request.script_id:
+        return scripts.named(tx, request.script_id, [agent.team_id])
     guest, checked = target.guest, _checked(tx, agent, target)
     if guest is None or (guest.kind == "lxc" and not guest.ostype):
         names = guest_system.with_checked([agent.platform, agent.platform_family], checked)
     else:
         names = guest_system.system_names(Evidence(guest.kind, guest.ostype, guest.body, checked))
         if guest.kind == "qemu" and not named(names):
-            raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
+            if not (request.start_stopped and guest.status == "stopped"):
+                raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
+            names = [guest_system.FIRST_GUESS]
     return scripts.among(tx, scripts.for_families(tx, names), policies.pinned_scripts(tx, agent))
 
 

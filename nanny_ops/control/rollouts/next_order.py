@@ -10,7 +10,16 @@ from nanny_ops.control.patching import estimate
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.rollouts import backup_check, lock, retry, transition, verification, version_limit
+from nanny_ops.control.rollouts import (
+    after_failure,
+    backup_check,
+    lock,
+    retry,
+    system_check,
+    transition,
+    verification,
+    version_limit,
+)
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -74,6 +83,8 @@ def _draft(run: Run, target: Target, machine: Candidate) -> StoredOrder:
 def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -> tuple[StoredOrder, TargetOrders]:
     """Return the patch of a target, or the dry run or the try on a clone that comes first; and its orders then."""
     child = _draft(run, target, machine)
+    if system_check.is_due(run, target, machine, child):
+        return after_failure.as_check(child), replace(orders, check=child.id)
     if _follows_interruption(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), repair=True))
     if _is_bound(run):

@@ -23,6 +23,7 @@ from nanny_ops.control.rollouts import (
     lock,
     next_order,
     retry,
+    system_check,
     transition,
     verification,
     version_limit,
@@ -148,8 +149,10 @@ def start(run: Run, fleet: Availability, target: Target, latest: datetime) -> No
     last = retry.last_attempt(run, target, target.order_id)
     if machine is None:
         transition.end(run, target, "skipped", target.outcome, GONE)
-    elif reason := _exclusion(run, target, machine):
+    elif reason := _exclusion(run, target, machine) or system_check.mismatch(run, target, machine):
         transition.end(run, target, "skipped", None, reason)
+    elif reason := system_check.failure(run, target, machine):
+        transition.give_up(run, target, Outcome.BLOCKED, reason)
     elif last is not None and not retry.is_due(run, target, *last):
         return
     elif target.step == "patch" and not run.request.policy.start_stopped and fleet.is_off(machine):

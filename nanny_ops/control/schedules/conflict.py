@@ -47,7 +47,7 @@ def selections(request: ScheduleRequest) -> tuple[Select, Select]:
 def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Raise ValidationFailed if the selection fits nothing, and Conflict with the name of another schedule."""
     targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.definition))
-    if not targets:
+    if not targets and not _may_fit_once_started(tx, schedule, now):
         raise ValidationFailed(
             "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare names "
             "and tags with 'nanny-ops guest list'.",
@@ -67,6 +67,16 @@ def check_window(tx: Tx, window: Window, changed: Occurrences, now: datetime) ->
     targets = {candidate.place: candidate for user in users for candidate in fleet.of(user.definition)}
     others = [other for other in schedule_store.filter_by(tx, team_id=window.team_id) if other.window_id != window.id]
     _check(tx, Targets([*targets.values()]), changed, others, now)
+
+
+def _may_fit_once_started(tx: Tx, schedule: Schedule, now: datetime) -> bool:
+    """Return whether a run would start a VM to see if the selection takes its system."""
+    wanted, unwanted = selections(schedule.definition)
+    patching = selection.Patching(schedule.definition.policy, now)
+    chosen = selection.choose(
+        tx, schedule.team_id, wanted, unwanted, start_stopped=True, patching=patching, can_wait=True
+    )
+    return bool(chosen.targets)
 
 
 def _only_adds_blackouts(old: Occurrences, new: Occurrences) -> bool:

@@ -18,7 +18,7 @@ QUERY = f"root=\n{appliance_function()}appliance"
 #: A script without this function is the admin's own, and may be made for an appliance.
 _REFUSES_APPLIANCES = b"\nappliance() {\n"
 #: The exit code of a script that does not support the system.
-_WRONG_SYSTEM = 3
+WRONG_SYSTEM = 3
 
 
 def refuse(context: JobContext, output: str) -> None:
@@ -33,6 +33,6 @@ def refuse(context: JobContext, output: str) -> None:
 
 def was_refused_by_script(context: JobContext, run_result: RunResult) -> bool:
     """Return whether the script has found its guest to be an appliance, as it does in a dry run."""
-    if context.job.vmid is None or run_result.done is None or run_result.done.exit_code != _WRONG_SYSTEM:
+    if context.job.vmid is None or run_result.done is None or run_result.done.exit_code != WRONG_SYSTEM:
         return False
     return bool(note.read(run_result.done.stdout).appliance)

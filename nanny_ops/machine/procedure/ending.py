@@ -71,7 +71,7 @@ def said_by_script(run_result: RunResult) -> StepEnd | None:
         return None
     if run_result.outcome is Outcome.BLOCKED:
         return StepEnd.PACKAGES_LOCKED
-    if notes.refusal:
+    if notes.refusal or (notes.system is not None and run_result.done.exit_code == appliance.WRONG_SYSTEM):
         return StepEnd.FAILED_UNCHANGED
     if run_result.outcome is Outcome.DISK_FULL and notes.ended == "disk_full":  # it checks that before it installs
         return StepEnd.NO_WAY_BACK

@@ -7,7 +7,7 @@ from itertools import starmap
 from operator import attrgetter
 from typing import Any, NamedTuple
 
-from sqlalchemy import func, or_, select, true
+from sqlalchemy import Text, cast, func, or_, select, true
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
@@ -187,10 +187,13 @@ def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
 
 
 def systems(tx: Tx, teams: Collection[str]) -> dict[str, str]:
-    """Return which distribution runs in virtual machines, by our id, as far as their guest agents have reported it."""
-    system = guests.c.body["guest_agent"]["os_id"].as_string()
+    """Return the distributions of virtual machines by our id, from their guest agents or else their last checks."""
+    reported = func.nullif(guests.c.body["guest_agent"]["os_id"].as_string(), "")
+    system = func.coalesce(reported, upkeep.c.body["system"]["id"].as_string())
+    own_status = (upkeep.c.scope == guests.c.scope) & (upkeep.c.target == "qemu:" + cast(guests.c.vmid, Text))
     chosen = guests.c.team_id.in_(teams) & (guests.c.kind == "qemu")
-    rows = tx.connection.execute(select(guests.c.id, system.label("system")).where(chosen))
+    query = select(guests.c.id, system.label("system")).outerjoin_from(guests, upkeep, own_status)
+    rows = tx.connection.execute(query.where(chosen))
     return {row.id: row.system for row in rows if row.system}
 
 
