@@ -1,10 +1,12 @@
 """Patching real containers with the shipped apt script, beside a loop of ``apt-get update && apt-get -y dist-upgrade``.
 
-Needs root, LXC, iproute2 and Debian's package index on this machine (``apt-get update``). Each container gets that
-index, which it does not have yet, and four upgrades, from three signed suites on its own loopback address. The loop
-takes one container after the other; the product's supervisors run in this process, as many at once as a node allows by
-default. CPU is that of this process and of all that it starts, also in the containers, without the web servers. The
-lab's ``pct`` is nearly free, unlike a genuine one.
+Needs root, LXC, iproute2 and Debian's package index on this machine (``apt-get update``). Each container is a
+Debian 13 with the stock settings of apt and dpkg. It gets that index, which it does not have yet, and four upgrades,
+from three signed suites on its own loopback address.
+
+The loop takes one container after the other; the product's supervisors run in this process, as many at once as a node
+allows by default. CPU is that of this process and of all that it starts, also in the containers, without the web
+servers. The lab's ``pct`` is nearly free, unlike a genuine one.
 Other work on the machine makes wall times meaningless, and CPU times somewhat larger.
 """
 
@@ -39,6 +41,7 @@ from nanny_ops.machine.run import run
 from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.targets.target import STANDARD_PATH
 from nanny_ops.patch_scripts.assembled import assembled
+from tests.support.machines.images import IMAGES
 from tests.support.signed_repository import Signer, served
 
 #: The most CPU of a dry run and of a check with nothing new, in that of the loop.
@@ -97,6 +100,7 @@ class Node:
     """A node with real containers, and a repository for them."""
 
     lab: Lab
+    image: Path
     place: Path
     keyring: bytes
 
@@ -117,7 +121,7 @@ class Node:
             for vmid in self.vmids:
                 container = self.container(vmid)
                 container.destroy()
-                container.create(demo_guest.prepared_image(self.lab.cache), f"guest-{vmid}")
+                container.create(self.image, f"guest-{vmid}")
                 container.start()
                 must(["nsenter", f"--net=/proc/{container.pid()}/ns/net", "ip", "link", "set", "lo", "up"], LONG)
                 url = stack.enter_context(served(self.place / "repository", self.place / "log", container.pid()))
@@ -228,10 +232,10 @@ def main() -> int:
     arguments = parser.parse_args()
     plan = LabPlan(nodes=1, guests=2 * arguments.containers, real=arguments.containers)  # a third are no containers
     with tempfile.TemporaryDirectory(prefix="nanny-bench-") as name, Lab(plan, Path(name) / "lab") as lab:
-        image, signer = demo_guest.prepared_image(lab.cache), Signer()
+        image, signer = IMAGES["machine-13-demo"](lab.cache), Signer()
         records = debian_index(image)
         publish(Path(name) / "repository", image, records, signer)
-        node = Node(lab, Path(name), signer.keyring())
+        node = Node(lab, image, Path(name), signer.keyring())
         figures = [Figure("containers", len(node.vmids), ""), Figure("index", len(records), "packages"), *compare(node)]
     return show(figures, arguments.json)
 
