@@ -1,4 +1,4 @@
-"""A kind of order and an option of a patch can be added as CONTRIBUTING.md says."""
+"""A kind of order and an option of a patch can be added as the developers' pages say."""
 
 import re
 import shutil
@@ -16,7 +16,7 @@ from tests.support.tree import ROOT
 
 pytestmark = pytest.mark.process
 
-PAGE = (ROOT / "CONTRIBUTING.md").read_text()
+PAGE = (ROOT / "docs/development/order-kinds.md").read_text()
 NEW_FILES = re.findall(r"Write `(\S+)`:\n\n   ```python\n(.*?)   ```", PAGE, re.DOTALL)
 ADDITIONS = re.findall(r"In `(\S+)`, add `([^`]+)` to `(\w+)`", PAGE)
 

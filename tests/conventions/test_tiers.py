@@ -106,6 +106,6 @@ def test_a_shard_plays_each_molecule_scenario() -> None:
     assert sorted(word for line in lines if line.startswith("molecule ") for word in line.split()[1:]) == names()
 
 
-def test_the_guide_for_contributors_names_each_shard() -> None:
-    text = (ROOT / "CONTRIBUTING.md").read_text()
+def test_the_page_on_tests_names_each_shard() -> None:
+    text = (ROOT / "docs/development/tests.md").read_text()
     assert [shard.name for number, shard in enumerate(SHARDS, 1) if f"| {number} `{shard.name}` |" not in text] == []
