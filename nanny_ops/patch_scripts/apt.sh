@@ -5,7 +5,7 @@
 #          [--conffiles=keep|hold-back] [--lock-timeout=SECONDS] [--repair] [--verbose]
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
-#          [--download-only | --no-refresh] [--put-back] [--node=a,b]
+#          [--download-only | --no-refresh] [--put-back] [--node=a,b] [--replacements=install|leave]
 #          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
@@ -43,6 +43,8 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_version.sh"
 . "${0%/*}/apt_plan.sh"
+. "${0%/*}/apt_removal.sh"
+. "${0%/*}/apt_replacement.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_repack.sh"
@@ -75,6 +77,8 @@ for word in "$@"; do
         --download-only) download_only=true ;;
         --no-refresh) no_refresh=true ;;
         --put-back) may_put_back=true ;;
+        --replacements=install | --replacements=leave) replacements=${word#*=} ;;
+        --replacements*) fail 2 "--replacements must be install or leave." ;;
         --save-packages) saving=true ;;
         --save-packages=*)
             saving=true storage_budget=${word#*=}
@@ -166,6 +170,9 @@ if [ -n "$product" ] && ! $dist_upgrade; then
     echo "$product is installed: packages are upgraded as by 'apt-get full-upgrade', which may remove packages."
     dist_upgrade=true
 fi
+if $dist_upgrade && [ -n "$replacements" ]; then
+    if $only_given && [ -z "$product" ]; then replacements=named dist_upgrade=false; else replacements=''; fi
+fi
 
 [ -z "$downgrades" ] || run_downgrade
 expire_saved
@@ -181,6 +188,7 @@ if $security_only && ! $has_security; then
 fi
 read_versions
 report_missing_repositories
+find_replacements
 # A full upgrade might remove packages to get around a barred version.
 if bar_for_node; then simulated_all=false dist_upgrade=false; fi
 
@@ -195,6 +203,7 @@ while limited_plan; do
 done
 
 report_left
+report_replacements
 readable <"$work/plan"
 if [ -s "$work/plan" ]; then
     report_node_risks "$work/plan"

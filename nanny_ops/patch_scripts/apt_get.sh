@@ -7,6 +7,7 @@
 # removed as a candidate: another available version is used instead. So are all untested versions of a withheld package.
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
+    [ ! -f "$work/waiting" ] || cat "$work/waiting" >>"$work/pinned"
     {
         if [ -s "$work/pinned" ] || [ -s "$work/barred" ] || [ -s "$work/withheld" ]; then own_pins; fi
         if [ -r "$preferences" ]; then echo && cat "$preferences"; fi

@@ -57,8 +57,12 @@ simulate_all() {
         -o=Dir::Log::Planner= $upgrade >"$work/all" 2>"$work/errors"
 }
 
-# Find all available upgrades, select the requested ones, then simulate apt-get for those.
 plan() {
+    decide_replacements
+    plan_upgrades
+}
+# Find all available upgrades, select the requested ones, then simulate apt-get for those.
+plan_upgrades() {
     $simulated_all || simulate_all || {
         cat "$work/errors" >&2
         fail "$refused" "apt-get cannot plan an upgrade$(describe_cause "$work/all" "$work/errors")."
@@ -78,6 +82,7 @@ plan() {
         simulated "$work/simulation" >"$work/unneeded"
     fi
     choose
+    choose_replacements || { plan_upgrades; return; }
     : >"$work/plan"
     : >"$work/further"
     : >"$work/simulation"
@@ -89,7 +94,7 @@ plan() {
         cp "$work/all" "$work/simulation"
     elif [ -s "$work/chosen" ] || [ -s "$work/solution" ]; then
         # With --auto-remove, only packages that are no longer needed are removed.
-        if $autoremove && ! $dist_upgrade; then simulate_words --no-remove; fi
+        if $autoremove && ! allows_removals; then simulate_words --no-remove; fi
         compose >"$work/command"
         simulate_words
     elif $autoremove; then
@@ -109,16 +114,19 @@ plan() {
         "$work/pinned" "$work/plan")
     [ -z "$broken" ] || fail 100 "$broken is excluded, but these packages cannot be upgraded without it."
 }
+allows_removals() {
+    $dist_upgrade || has_replacements
+}
 # Whether the chosen upgrades are all that was simulated. New packages and removals are apt-get's own choice, which may
 # be another one for the command that names the upgrades.
 all_chosen() {
-    ! $autoremove && [ -s "$work/chosen" ] && [ ! -s "$work/solution" ] &&
+    ! $autoremove && ! has_replacements && [ -s "$work/chosen" ] && [ ! -s "$work/solution" ] &&
         [ "$(wc -l <"$work/chosen")" -eq "$(wc -l <"$work/possible")" ]
 }
 # Whether the result must be that of apt's own upgrade. It cannot be if a downgrade or the upgrade of an unneeded package
 # is left out, since apt does not say which of its other steps serve only those.
 wants_all() {
-    ! $only_given && ! $security_only && [ ! -s "$work/solution" ] &&
+    ! $only_given && ! $security_only && ! has_replacements && [ ! -s "$work/solution" ] &&
         [ "$(wc -l <"$work/chosen")" -eq "$(awk -F '\t' '$2 != "" && $3 != "" && $2 != $3' "$work/possible" | wc -l)" ]
 }
 # Name the steps of apt's own upgrade that the named upgrades do not bring along, such as a new Essential package.
@@ -206,7 +214,7 @@ compose() { # --no-remove, or what the options say
         echo "$1"
     elif $autoremove; then
         echo --auto-remove
-    elif ! $dist_upgrade && [ ! -s "$work/solution" ]; then
+    elif ! allows_removals && [ ! -s "$work/solution" ]; then
         echo --no-remove
     fi
     echo install

@@ -13,10 +13,10 @@ phased() {
     ' "$work/possible" -
 }
 
-# Whether the plan has all candidates, as far as apt-cache has listed them.
-all_planned() {
+# Whether a plan has all candidates, as far as apt-cache has listed them.
+all_planned() { # plan
     grep -q '^ *Candidate:' "$work/policy" && awk -F '\t' 'FILENAME == ARGV[1] { planned[$1] = 1; next }
-        $5 == "candidate" && !($1 in planned) { exit 1 }' "$work/plan" "$work/versions"
+        $5 == "candidate" && !($1 in planned) { exit 1 }' "$1" "$work/versions"
 }
 
 # What keeps an update back: the packages that it needs, a tab, and those that it would remove. apt-get is asked what it
@@ -26,10 +26,8 @@ obstacles() { # package, version
         -o=APT::Default-Release= -o="$every_phase" --ignore-hold --no-install-recommends install "$1=$2" \
         </dev/null >"$work/simulation" 2>/dev/null
     simulated "$work/simulation" >"$work/unhindered"
-    needs=$(awk -F '\t' -v self="$1" '
-        FILENAME == ARGV[1] { if ($4 !~ /^(kept_back|not_selected|not_security|security_unknown)$/) stays[$1] = 1; next }
-        $1 != self && $3 != "" && ($1 in stays) { print $1 }' "$work/left" "$work/unhindered" | head -n 5 | join ' ')
-    removes=$(awk -F '\t' '$3 == "" { print $1 }' "$work/unhindered" | head -n 5 | join ' ')
+    needs=$(needed_and_left "$1" "$work/unhindered")
+    removes=$(removals_in "$work/unhindered" | head -n 5 | join ' ')
     if [ -n "$needs" ] && $dist_upgrade; then removes=''; fi # a full upgrade may remove packages
     if [ -z "$needs$removes" ]; then # it needs what no repository has, or a new package that a pin keeps away
         remembered apt -s --no-install-recommends install "$1=$2" >"$work/simulation" 2>/dev/null
@@ -37,23 +35,30 @@ obstacles() { # package, version
     fi
     printf '%s\t%s\n' "$needs" "$removes"
 }
+needed_and_left() { # package, its plan: print the other updates of that plan which this run keeps away
+    awk -F '\t' -v self="$1" '
+        FILENAME == ARGV[1] { if ($4 !~ /^(kept_back|not_selected|not_security|security_unknown)$/) stays[$1] = 1; next }
+        $1 != self && $3 != "" && ($1 in stays) { print $1 }' "$work/left" "$2" | head -n 5 | join ' '
+}
 # Print $work/left, with the obstacles of the first packages that are kept back, security fixes first: each takes a
 # second or two.
 with_obstacles() {
     [ -s "$work/left" ] || return 0
     mkdir -p "$work/none"
-    awk -F '\t' '$4 == "kept_back" { print ($5 != "true"), $1, $3 }' "$work/left" | sort | head -n 10 |
+    obstacles_of_replacements >"$work/explained"
+    awk -F '\t' 'FILENAME == ARGV[1] { explained[$1] = 1; next } $4 == "kept_back" && !($1 in explained) { print ($5 != "true"), $1, $3 }
+    ' "$work/explained" "$work/left" | sort | head -n 10 |
         while read -r _ name version; do
             printf '%s\t%s\n' "$name" "$(obstacles "$name" "$version")"
-        done >"$work/obstacles"
-    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { found[$1] = $2 OFS $3; next } { print $1, $2, $3, $4, $5, found[$1] }
+        done | cat - "$work/explained" >"$work/obstacles"
+    awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { found[$1] = $2 OFS $3; next } { print $1, $2, $3, $4, $5, ($4 == "kept_back" ? found[$1] : "") }
     ' "$work/obstacles" "$work/left"
 }
 
 # Print a note for each update that is not in the plan: the candidates under the administrator's preferences, the versions
 # that these preferences keep away, and new packages that an exclusion keeps away.
 report_left() {
-    { all_planned || remembered command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase"; } \
+    { all_planned "$work/plan" || remembered command apt list --upgradable -q -q -c "$work/plain.conf" -o="$every_phase"; } \
         >"$work/newer" 2>"$work/newer-errors" </dev/null ||
         partly="${partly:+$partly; }apt cannot list the updates, so those that are left are unknown$(describe_cause "$work/newer-errors")"
     {
@@ -64,8 +69,8 @@ report_left() {
                 if (old != $2) print name, old, $2, suites # else the same version once more
             }' "$work/newer"
         awk -F '\t' -v OFS='\t' '$5 == "pinned" { print $1, $2, $3, "", $5 }' "$work/versions"
-        [ ! -s "$work/exclude" ] ||
-            awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted"
+        [ ! -s "$work/exclude" ] || of_replacements unlimited |
+            awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next } $2 == "" && named(out)' "$work/exclude" "$work/unrestricted" -
     } >"$work/upgradable"
     { [ ! -s "$work/upgradable" ] || phased; } >"$work/phased"
     { [ ! -s "$work/upgradable" ] || remembered apt-mark showhold -c "$work/plain.conf"; } | sed "s/:$native\$//" >"$work/holds"

@@ -17,13 +17,17 @@ package_sources() {
 }
 
 # Write $work/to-save: source, name, old version, set, origin, new version. Print each source with its expected KiB and
-# what forbids saving it, the smallest first, so that a large one does not displace many.
+# what forbids saving it, the smallest first, so that a large one does not displace many. A replacement counts as one
+# source, with the packages that it adds.
 sources_to_save() { # plan
     package_sources >"$work/sources"
     update_origins "$1" >"$work/update-origins"
-    awk -F '\t' -v OFS='\t' -v list="$work/to-save" -v part="$packed_part" -v kernels="$kernels" '
+    replaced_together >"$work/together"
+    awk -F '\t' -v OFS='\t' -v list="$work/to-save" -v added="$work/added" -v part="$packed_part" -v kernels="$kernels" '
         FILENAME == ARGV[1] { source[$1] = $2; set[$1] = $2 "_" $3; size[$1] = $4; state[$1] = $5; next }
         FILENAME == ARGV[2] { origin[$1] = $2; next }
+        FILENAME == ARGV[3] { source[$1] = source[$2]; is_replacing[$1] = 1; next }
+        $2 == "" && ($1 in is_replacing) { print $1, source[$1], $3 >added }
         $2 == "" || !($1 in source) { next }
         {
             gsub(/[:\/]/, "=", set[$1])
@@ -33,7 +37,7 @@ sources_to_save() { # plan
         state[$1] !~ / ok (installed|triggers-[a-z]*)$/ { obstacle[source[$1]] = "unfinished" }
         $1 ~ kernels || $1 == "ca-certificates" { obstacle[source[$1]] = "unsupported" }
         END { for (name in expected) printf "%d\t%s\t%s\n", expected[name], name, obstacle[name] }
-    ' "$work/sources" "$work/update-origins" "$1" | sort -n
+    ' "$work/sources" "$work/update-origins" "$work/together" "$1" | sort -n
 }
 
 # Set the KiB that may still be written: "guest_budget", and "storage_budget" unless the storage has no limit.
@@ -141,6 +145,7 @@ save_packages() { # plan
     $saving && [ -s "$1" ] && [ -d "$database/info" ] || return 0
     : >"$work/saved"
     : >"$work/not-saved"
+    : >"$work/added"
     saving_ends=$(($(date +%s) + saving_seconds))
     installed "$work/known" >"$work/present"
     read_budgets "$1"
@@ -151,5 +156,6 @@ save_packages() { # plan
         record_source
     done <"$work/sources-to-save"
     notes saved name source old_version version origin sha256 <"$work/saved"
+    notes saved name source version old_version sha256 <"$work/added"
     notes not_saved name source old_version version origin why text <"$work/not-saved"
 }

@@ -48,6 +48,7 @@ restore_earlier() {
     newly_unfinished >"$work/unfinished"
     cut -f 1 "$work/unfinished" >"$work/back"
     ! cut -f 1 "$work/stuck" | grep -q -x -F -f "$work/back" || return 1 # its earlier version has failed too
+    ! replaced_together | cut -f 1 | grep -q -x -F -f "$work/back" || return 1 # that would leave half of a release
     plan_way_back || { with_same_source && plan_way_back; } || return 1
     note changed
     echo "Putting back: $(cut -f 2 "$work/way-back" | join ' ')"

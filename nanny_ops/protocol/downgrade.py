@@ -55,7 +55,7 @@ _ROLL_BACK = "Roll the guest back to its snapshot ('nanny-ops snapshot list'), o
 
 @dataclass(frozen=True, kw_only=True)
 class ReplacedPackage:
-    """A package that a patch has updated from ``old_version`` to ``version``, or has removed if that is empty."""
+    """A package that a patch has updated from ``old_version`` to ``version``; an empty one means not installed."""
 
     name: Name
     old_version: Name
@@ -68,16 +68,21 @@ class ReplacedPackage:
     not_saved: Word = ""
 
     @property
+    def is_upgrade(self) -> bool:
+        """Return whether the patch has neither added nor removed it."""
+        return bool(self.version and self.old_version)
+
+    @property
     def is_vendor_release(self) -> bool:
         """Return whether the update may have migrated data, so that the old version cannot read it."""
-        if self.from_distribution or not self.version:
+        if self.from_distribution or not self.is_upgrade:
             return False
         return upstream_version(self.old_version) != upstream_version(self.version)
 
 
 @dataclass(frozen=True, kw_only=True)
 class RecentUpdate:
-    """The packages of one source that one patch has replaced; they go back together."""
+    """The packages of one source, or of one replacement, that one patch has changed; they go back together."""
 
     source: Name
     packages: Annotated[list[ReplacedPackage], MaxLen(MAX_PACKAGES)] = field(default_factory=list)

@@ -93,6 +93,17 @@ class PatchOptions:
     """Options of a patch order."""
 
     dist_upgrade: bool = False
+    #: With apt: a release of a program that removes packages is installed as a whole where that is safe, and is
+    #: otherwise left as a whole. With ``dist_upgrade`` and ``only``, the named releases are installed in any case.
+    replace_packages: Annotated[
+        bool,
+        Option(
+            since=(0, 7),
+            careful="updates that replace a package",
+            words=("updates", "renamed packages are replaced"),
+            help="Let a protected update replace packages.",
+        ),
+    ] = False
     autoremove: bool = False
     conffiles: Conffiles = "keep"
     repair: bool = False

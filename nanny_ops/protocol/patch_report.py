@@ -68,9 +68,16 @@ class RemainingPackage:
     needs: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)
     removes: Annotated[list[Name], MaxLen(MAX_OBSTACLES)] = field(default_factory=list)
 
+    @property
+    def needs_only_removal(self) -> bool:
+        """Return whether a patch that may remove packages could install it."""
+        return bool(self.removes) and not self.needs
+
 
 #: The codes of a :class:`Caution` that the verdict has as reasons.
 REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
+#: Likewise, for a release that would remove a package; ``--only`` with the caution's package stands for all of it.
+REPLACEMENT_LEFT = "replacement_left"
 #: The code for what the next boot would lack; after a dry run, what it would lack after the patch.
 NEXT_BOOT = "next_boot"
 #: The code for files that were changed on the target, and that an update replaces.
@@ -85,7 +92,7 @@ class Caution:
 
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
-    #: next_boot; not_saved; or old_kernels.
+    #: next_boot; not_saved; replacement_left; or old_kernels.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

@@ -1,5 +1,6 @@
 """The verdict on a patched target: a level, and reasons whose codes have their level, sentence and remedy here."""
 
+import shlex
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -48,7 +49,7 @@ NAMED = 5
 
 
 class Code(NamedTuple):
-    """A code of a reason. ``words`` follow a number of targets; GUEST and ORDER in a remedy are placeholders."""
+    """A code of a reason. ``words`` follow a number of targets; a remedy may have GUEST, ORDER and PACKAGES."""
 
     level: Level
     words: str
@@ -197,6 +198,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     ),
     "repository_missing": Code("warning", "without a repository", "Some of its updates cannot be found."),
     "left_for_node": Code("warning", "waiting for the node", "It has updates that would not work on its node."),
+    "replacement_left": Code(
+        "warning",
+        "waiting for a removal",
+        "It has updates that would remove a package.",
+        "If you agree, run `nanny-ops patch GUEST --dist-upgrade --only PACKAGES`. Otherwise hold that update.",
+    ),
     "updates_withheld": Code(
         "warning",
         "with all updates withheld",
@@ -527,7 +534,7 @@ class TargetVerdict:
         for reason in self.reasons:
             if reason.code == "no_protection" and target.startswith("host"):  # nanny-ops can protect only guests
                 continue
-            remedy = reason.entry.remedy
+            remedy = reason.entry.remedy.replace("PACKAGES", shlex.quote(",".join(reason.names)))
             advises = reason.entry.advises
             if is_upgrade and remedy and reason.code in UPGRADE_REMEDIES:
                 remedy = UPGRADE_REMEDIES[reason.code]
@@ -543,7 +550,7 @@ class TargetVerdict:
             remedies.insert(1, f"Or go back with {_ROLL_BACK}.")
         elif self.may_go_back and self.reason("restorable"):
             remedies.insert(1, "Or restore its backup from before the patch.")
-        guest, text = guest or target.partition(":")[2], " ".join(dict.fromkeys(remedies))
+        guest, text = guest or target.partition(":")[2] or "HOST", " ".join(dict.fromkeys(remedies))
         text = text.replace("snapshot rollback GUEST", f"snapshot rollback {snapshot or guest}")
         return text.replace("GUEST", guest).replace("ORDER", order_id or "ORDER").replace("`", "'")
 

@@ -137,7 +137,9 @@ class Patch(JobOperation[PatchRecord]):
 
     def extra_seconds(self, record: PatchRecord) -> int:
         """Return the maximum seconds that a job may take in addition to its script."""
-        if record.mode == "dry-run" and not (record.start_stopped or record.dry_run_probes or record.clone_only):
+        if record.mode == "dry-run" and not (
+            record.start_stopped or record.dry_run_probes or record.replace_packages or record.clone_only
+        ):
             return STEPS if record.regression_check else 0
         protection = PROTECTION if record.protect != "none" or record.release_upgrade else 0
         download = record.timeout_seconds if record.release_upgrade else 0

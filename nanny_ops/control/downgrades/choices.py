@@ -24,7 +24,9 @@ Users = dict[str, int]
 def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[DowngradeChoice]:
     """Return the updates: suspects, then those that services use, the newest and closest first, then the others."""
     suspects, users = _suspects(tx, machine), _users(tx, machine.updates)
-    older = {bare_name(one.name): one.old_version for update in machine.updates for one in update.packages}
+    older = {
+        bare_name(one.name): one.old_version for update in machine.updates for one in update.packages if one.old_version
+    }
     reopened = fixes.reopened(tx, machine.place, older)
     days = sorted({update.installed_at[:10] for update in machine.updates}, reverse=True)
     ranked = []

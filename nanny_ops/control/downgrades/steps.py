@@ -82,10 +82,12 @@ class Drafts:
     def reinstall(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
         """Return the patch that installs exactly these versions again, which the target has run until minutes ago."""
         packages = [one for update in updates for one in update.packages]
-        names = [one.name for one in packages]
+        names = [one.name for one in packages if one.is_upgrade]
         order = self._draft(replace(self._request("apply", self.spec.options), only=names, include_held=names))
-        limit = VersionLimit(versions=[f"{one.name}={one.version}" for one in packages])
+        limit = VersionLimit(versions=[f"{one.name}={one.version}" for one in packages if one.version])
         spec = replace(order.request_as(PatchSpec), limit=limit, restart_also=self._broken, protect="none")
+        if not all(one.is_upgrade for one in packages):
+            spec = replace(spec, dist_upgrade=True, replace_packages=True)
         return order.with_request(spec)
 
     def check(self, wanted: Collection[str]) -> StoredOrder:

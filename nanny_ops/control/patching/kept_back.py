@@ -19,7 +19,7 @@ def explained(left: Sequence[RemainingPackage]) -> list[RemainingPackage]:
 def _reason(package: RemainingPackage, left: Mapping[str, RemainingPackage]) -> str:
     parts = [f"needs {name}, which {_state(left.get(name))}" for name in package.needs]
     if package.removes:
-        parts.append(f"would remove {', '.join(package.removes)}, which this order does not allow")
+        parts.append(f"would remove {', '.join(package.removes)}, which takes --dist-upgrade")
     return f"It {', and '.join(parts)}."[:MAX_REASON]
 
 

@@ -30,6 +30,7 @@ INHERITED_FIELDS = (
     "only",
     "security_only",
     "dist_upgrade",
+    "replace_packages",
     "autoremove",
     "conffiles",
 )

@@ -27,7 +27,14 @@ from nanny_ops.control.updaters import status as application_status
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, REPOSITORY_MISSING, Caution, PatchReport
+from nanny_ops.protocol.patch_report import (
+    LEFT_FOR_NODE,
+    NEXT_BOOT,
+    REPLACEMENT_LEFT,
+    REPOSITORY_MISSING,
+    Caution,
+    PatchReport,
+)
 from nanny_ops.protocol.text.clock import stamp
 
 #: Keys of a report that are stored.
@@ -90,7 +97,7 @@ def cautions_of(status: Upkeep) -> list[Caution]:
 def _with_cautions(body: dict[str, Any], order: StoredOrder, report: PatchReport) -> dict[str, Any]:
     kept = [caution for caution in report.cautions if caution.code not in _OTHER_CAUTIONS]
     if order.spec.mode == "apply":  # what the others warned of has happened
-        kept = [caution for caution in kept if caution.code == LEFT_FOR_NODE]
+        kept = [caution for caution in kept if caution.code in (LEFT_FOR_NODE, REPLACEMENT_LEFT)]
     if kept:
         return {**body, CAUTIONS: [asdict(caution) for caution in kept[:MAX_ITEMS]]}
     return {name: value for name, value in body.items() if name != CAUTIONS}

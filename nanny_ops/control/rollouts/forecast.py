@@ -187,7 +187,11 @@ class Planner:
             self._scope, self._seen = scope, None
             only = self._terms.policy.only  # a name also matches with an architecture suffix
             self._pending = rollout_plan_store.pending(
-                self._tx, self._team_id, scope, only if len(only) <= FEW_PACKAGES else ()
+                self._tx,
+                self._team_id,
+                scope,
+                only if len(only) <= FEW_PACKAGES else (),
+                replaces=self._terms.policy.replace_packages,
             )
 
     def _last_listed(self, target: str) -> datetime | None:

@@ -83,6 +83,8 @@ class Plan:
     #: Whether the script saves the packages that it replaces, and whether the job may go back to them by itself.
     save_packages: bool = False
     auto_downgrade: bool = False
+    #: Whether the script treats a release that replaces packages as a whole.
+    replace_packages: bool = False
     #: Makes the job a downgrade of these recent updates.
     downgrade: Downgrade | None = None
     #: Start a stopped guest for the job, and stop it again after it.
@@ -140,6 +142,7 @@ def for_dry_run(plan: Plan) -> Plan:
         keep_backups=plan.keep_backups,
         rollback=plan.rollback,
         undo_losses=plan.undo_losses,
+        replace_packages=plan.replace_packages,
         reboot=plan.reboot,
         keep_snapshots=plan.keep_snapshots,
         keep_snapshot_hours=plan.keep_snapshot_hours,

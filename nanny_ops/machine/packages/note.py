@@ -298,7 +298,7 @@ def _saved(notes: Notes, record: Record) -> None:
     name, source, old, new, sha256 = words = [
         _text(record, key, NAME) for key in ("name", "source", "old_version", "version", "sha256")
     ]
-    if not (name and source and old and all(map(_OF_DPKG.fullmatch, words))):  # they become arguments of a downgrade
+    if not (name and source and (old or new) and all(map(_OF_DPKG.fullmatch, words))):  # they become arguments
         return
     package = ReplacedPackage(
         name=name,

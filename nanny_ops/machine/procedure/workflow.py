@@ -26,6 +26,7 @@ from nanny_ops.machine.procedure import (
     protection,
     reason,
     rebalancing,
+    replacements,
     rollback,
     script_record,
     sight,
@@ -447,7 +448,7 @@ def script_options(context: JobContext) -> list[str]:
     """Return the options that the job itself gives its script. Raises StepFailed, OSError."""
     if context.plan.downgrade is not None:
         return ordered.begin(context, context.plan.downgrade)
-    return [*repair_options(context), *saving.options(context)]
+    return [*repair_options(context), *saving.options(context), *replacements.options(context)]
 
 
 def repair_options(context: JobContext) -> list[str]:

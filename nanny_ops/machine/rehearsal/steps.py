@@ -12,7 +12,7 @@ from functools import partial
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.launch import pending_clone
 from nanny_ops.machine.launch.pending_clone import PendingClone
-from nanny_ops.machine.procedure import ending, step_script
+from nanny_ops.machine.procedure import ending, replacements, step_script
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pve_guest import PveGuest
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -67,7 +67,7 @@ class RehearsalSteps:
             arguments = script.limited(arguments, downloaded)
         with ExitStack() as turn:
             try:
-                self._try(pve, [*arguments, "--no-refresh"], turn)
+                self._try(pve, [*arguments, *replacements.for_rehearsal(context), "--no-refresh"], turn)
             except StepFailed:
                 self.clean_up()
                 raise
@@ -139,7 +139,7 @@ class RehearsalSteps:
 
     def _download(self) -> str:
         context = self.context
-        arguments = [*script.for_clone(context.job.argv), "--download-only"]
+        arguments = [*script.for_clone(context.job.argv), *replacements.for_rehearsal(context), "--download-only"]
         done = step_script.run(context, context.target, DOWNLOAD, arguments)
         end = ending.said_by_script(done)
         if done.outcome in _OF_ANY_PATCH:

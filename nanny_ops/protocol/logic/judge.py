@@ -19,6 +19,7 @@ from nanny_ops.protocol.patch_report import (
     LATENT,
     LEFT_FOR_NODE,
     NEXT_BOOT,
+    REPLACEMENT_LEFT,
     REPOSITORY_MISSING,
     SERVICE_LIST,
     PatchReport,
@@ -412,6 +413,8 @@ def _of_cautions(report: PatchReport) -> Iterator[VerdictReason]:
     for code in (REPOSITORY_MISSING, LEFT_FOR_NODE):
         if text := report.caution_text(code):
             yield _reason(code, text)
+    if left := report.cautions_of(REPLACEMENT_LEFT):
+        yield _reason(REPLACEMENT_LEFT, report.caution_text(REPLACEMENT_LEFT), (caution.package for caution in left))
 
 
 def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
@@ -432,7 +435,7 @@ def _of_rest(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
     as_asked = {package.name for package in left if package.why in _LEFT_AS_ASKED}
     as_asked |= waiting_for(as_asked, left)
     withheld = [package.name for package in left if package.name not in as_asked]
-    if withheld and not patch.package_count:
+    if withheld and not patch.package_count and not report.cautions_of(REPLACEMENT_LEFT):
         yield _reason("updates_withheld", names=withheld)
     yield from _beside_packages(patch)
     checks = [change for change in report.service_changes or () if change.kind == "check" and not change.lost]

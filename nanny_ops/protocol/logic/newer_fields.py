@@ -69,7 +69,7 @@ _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "sel
 #: A new schedule or rollout may get careful values for these if they are left out, so there a default is a choice.
 _CAREFUL = frozenset(careful.WORDS).intersection(DEFAULTS)
 #: A control plane without the first only shows a patch in another way; one without the others has fixed rules.
-_DISPENSABLE = frozenset({"by_hand", "portainer_stacks", "auto_downgrade"})
+_DISPENSABLE = frozenset({"by_hand", "portainer_stacks", "auto_downgrade", "replace_packages"})
 
 
 def added_after(release: Release) -> frozenset[str]:

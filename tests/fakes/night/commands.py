@@ -97,4 +97,5 @@ def _schedule(scenario: Scenario, selected: list[int], unticked: list[int]) -> S
         terms["policy"]["run_updaters"] = True
     if scenario.has_old_terms:
         del terms["max_rollbacks"], terms["policy"]["undo_losses"], terms["policy"]["auto_downgrade"]
+        del terms["policy"]["replace_packages"]
     return msgspec.convert(terms, ScheduleRequest)

@@ -123,7 +123,8 @@ def _row(update: DowngradeChoice) -> dict[str, str]:
 
 def _describe(plan: DowngradePlan) -> list[str]:
     packages = [package for update in plan.updates if update.source in plan.chosen for package in update.packages]
-    return [*plan.warnings, *(f"{one.name}: {one.version} -> {one.old_version}" for one in packages), *plan.notes]
+    steps = [f"{one.name}: {one.version or 'not installed'} -> {one.old_version or 'removed'}" for one in packages]
+    return [*plan.warnings, *steps, *plan.notes]
 
 
 def _confirm(plan: DowngradePlan, *, yes: bool) -> None:

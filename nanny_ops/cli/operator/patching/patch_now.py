@@ -41,6 +41,7 @@ DRY_RUN: dict[str, Any] = {"mode": "dry-run", "protect": "none", "probes": []}
 #: The options that are declared in ``RawOptions``, each with its field of the policy.
 SHARED = {
     **{name: name for name in ("only", "include_held", "autoremove", "repair", "start_stopped", "accept_outside_data")},
+    "dist_upgrade": "dist_upgrade",
     "cve": "cves",
     "images": "update_images",
     "updaters": "run_updaters",
@@ -118,6 +119,8 @@ def now(
     order, _, left_out = patch_run.parse(patch_run.RawOptions(exclude=exclude, exclude_guest=exclude_guest, **given))
     policy = {field: order[field] for field in ("exclude", *SHARED.values())}
     policy |= {"security_only": security_only, "rehearse": rehearse, "rollback": rollback}
+    if policy["dist_upgrade"] and policy["only"]:  # apt's own full upgrade may keep the named package back
+        policy["replace_packages"] = True
     with connect() as client:
         named = [find_target(client, name, host=host, ctx=ctx) for name in names]
         found = list({target.label: target for target in named}.values())

@@ -7,7 +7,7 @@ from nanny_ops.cli.operator.patching.patch_view import advice
 from nanny_ops.cli.terminal.table import print_lines, shortened, show
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPOSITORY_MISSING, PatchReport
+from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPLACEMENT_LEFT, REPOSITORY_MISSING, PatchReport
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.updater import UNKNOWN_KIND, Updater, is_same_version
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict
@@ -97,7 +97,7 @@ def _done(order: PatchOperation) -> str:
     nothing = "no package has an update" if _has_more_than_packages(order) else "nothing to update"
     if order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
         nothing = "no update in the repositories that it has"
-    elif order.report is not None and order.report.cautions_of(LEFT_FOR_NODE):
+    elif order.report is not None and any(map(order.report.cautions_of, (LEFT_FOR_NODE, REPLACEMENT_LEFT))):
         nothing = "no update can be installed"
     elif order.report is not None and _has_held_update(order.report):
         nothing = "no update but what is held"

@@ -79,7 +79,7 @@ def read_ahead(tx: Tx, team_id: str, places: Collection[Place]) -> None:
 
 def versions_of(*updates: RecentUpdate) -> list[Version]:
     """Return the versions that some updates have installed."""
-    return [(one.name, one.version) for update in updates for one in update.packages]
+    return [(one.name, one.version) for update in updates for one in update.packages if one.is_upgrade]
 
 
 def inventory(tx: Tx, status: Upkeep | None) -> PackageSet | None:

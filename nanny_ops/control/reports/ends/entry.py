@@ -45,7 +45,7 @@ _DUTIES = {
     "security_updates_left": "security updates left",
 }
 #: The warnings whose detail says all.
-_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "repository_missing", "left_for_node"})
+_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "repository_missing", "left_for_node", "replacement_left"})
 #: The reasons of a verdict that account for pending security updates.
 FIXES_LEFT = ("security_updates_left", "left_for_node")
 #: The reasons that name packages which a patch has left.

@@ -2,33 +2,48 @@
 
 from collections.abc import Collection
 from datetime import datetime
+from functools import cache, partial
 
 from sqlalchemy import ColumnElement, func, or_, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.fleet.store.patch_status_store import target_key
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.package_store import LEFT_BY_MANAGER
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import PlannedPackage
 
 
-def pending(tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = ()) -> dict[str, list[PlannedPackage]]:
+def pending(
+    tx: Tx, team_id: str, scope: str, prefixes: Collection[str] = (), *, replaces: bool = False
+) -> dict[str, list[PlannedPackage]]:
     """Return the packages that a patch would install, for a scope by target, as in ``Upkeep``.
 
-    With ``prefixes``, only packages whose name begins with one of them; SQLite ignores their case.
+    With ``prefixes``, only packages whose name begins with one of them; SQLite ignores their case. With
+    ``replaces``, also those that the last check has kept back only because they remove a package.
     """
-    names = ("agent_id", "target", "name", "installed", "candidate", "security")
+    names = ("agent_id", "target", "name", "installed", "candidate", "security", "left_because", "operation_id")
     query = select(*(packages.c[name] for name in names)).where(_is_pending(team_id, scope))
-    query = query.where(packages.c.left_because.not_in(LEFT_BY_MANAGER))
+    query = query.where(packages.c.left_because.not_in(LEFT_BY_MANAGER - {KEPT_BACK} if replaces else LEFT_BY_MANAGER))
     if prefixes:
         query = query.where(or_(*(packages.c.name.startswith(prefix, autoescape=True) for prefix in prefixes)))
     found: dict[str, list[PlannedPackage]] = {}
     shared: dict[tuple[str, str, str, bool], PlannedPackage] = {}  # most targets have the same updates
-    for agent_id, target, name, old, new, security in tx.connection.execute(query).all():
+    replacing = cache(partial(_replacing, tx))
+    for agent_id, target, name, old, new, security, why, order_id in tx.connection.execute(query).all():
+        if why == KEPT_BACK and name not in replacing(order_id):
+            continue
         if (change := (name, old, new, security)) not in shared:
             shared[change] = PlannedPackage(name=name, old_version=old, version=new, security=security)
         found.setdefault(target_key(agent_id, target), []).append(shared[change])
     return found
+
+
+def _replacing(tx: Tx, order_id: str) -> set[str]:
+    left = restored(patch_store.report_of(tx, order_id) or {}).left
+    return {package.name for package in left if package.needs_only_removal}
 
 
 def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, datetime]:

@@ -62,6 +62,7 @@ def amended(context: JobContext, patch: note.Notes) -> note.Notes:
         )
         for update in context.journal.facts.downgraded
         for one in update.packages
+        if one.is_upgrade
     ]
     names = {one.name for one in held}
     return replace(
@@ -175,7 +176,7 @@ def _named(context: JobContext, suspects: list[Suspect]) -> list[Suspect]:
     """Return the suspects: only the downgraded packages if the failure has ended without them."""
     watch = result.watch(context)
     is_unknown = watch is not None and watch.result == "unknown"
-    packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.version]
+    packages = [one for update in context.journal.facts.downgraded for one in update.packages if one.is_upgrade]
     if not packages or is_unknown or probe.newly_unhealthy(context, context.probes):
         return suspects
     order = [one.name for one in suspects] + [one.name for one in packages]

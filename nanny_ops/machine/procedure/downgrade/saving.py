@@ -49,6 +49,7 @@ def of_run(context: JobContext, stdout: bytes) -> list[Entry]:
     began = facts.began or clock.stamp(context.now())
     entries = []
     for source, members in by_source.items():
+        members.sort(key=lambda one: not one.package.is_upgrade)  # the first one gives the update its versions
         packages = [one.package for one in members[:MAX_PACKAGES]]
         update = RecentUpdate(source=source, packages=packages, patch_id=context.job.job_id, installed_at=began)
         checksums = {one.package.name: one.sha256 for one in members}
@@ -109,7 +110,8 @@ def recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | N
 def _with_files(update: RecentUpdate, notes: note.Notes) -> RecentUpdate:
     packages = []
     for package in update.packages:
-        is_gone = not package.not_saved and (package.name, package.old_version) not in notes.saved_files
+        was_saved = bool(package.old_version) and not package.not_saved
+        is_gone = was_saved and (package.name, package.old_version) not in notes.saved_files
         packages.append(replace(package, not_saved="gone") if is_gone else package)
     return replace(update, packages=packages)
 

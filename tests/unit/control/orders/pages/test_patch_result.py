@@ -116,7 +116,7 @@ def test_an_update_that_is_kept_back_names_the_package_in_its_way_and_why_that_s
         "It needs marked, which is held with apt-mark.",
         "It needs capped, which is pinned in the package manager.",
         "It needs absent, which no repository offers",
-        "It would remove app, which this order does not allow.",
+        "It would remove app, which takes --dist-upgrade.",
     ):
         assert reason in page
 

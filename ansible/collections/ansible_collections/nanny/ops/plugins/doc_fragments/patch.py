@@ -113,6 +113,10 @@ options:
     description: Downgrade the likely suspect of a broken guest that cannot be rolled back. A new careful schedule does.
     type: bool
     version_added: 0.7.0
+  replace_packages:
+    description: With apt, install or leave a release that replaces packages as a whole. A new careful schedule does.
+    type: bool
+    version_added: 0.7.0
   portainer_stacks:
     description: With C(update_images), also update the stacks of Portainer. A new careful schedule does so.
     type: bool

@@ -56,6 +56,7 @@ TERMS = {
     "undo_losses": {"type": "bool"},
     "save_packages": {"type": "bool"},
     "auto_downgrade": {"type": "bool"},
+    "replace_packages": {"type": "bool"},
     "rollback": {"type": "str", "choices": ["auto", "never"]},
     "snapshot_keep": {"type": "int"},
     "snapshot_max_age_hours": {"type": "int"},

@@ -1,0 +1,3 @@
+---
+minor_changes:
+  - order, rollout, schedule - new option ``replace_packages``.
