@@ -6,10 +6,11 @@ import time
 from typing import Any
 
 from benchmarks._verdicts import day
-from benchmarks._verdicts.mailbox import Mailbox, subscribed
 from benchmarks._verdicts.night import PAUSE, morning, play_night
 from benchmarks._verdicts.scenario import DAYS_BEFORE
+from benchmarks._verdicts.site import EMAIL
 from benchmarks._verdicts.trial import Guest, Result, Trial
+from tests.fakes.receiver import Mailbox, serve_mail
 
 #: The days of a busy guest after its patch. They are compressed, so all fall into the observation period.
 BUSY_DAYS = 15
@@ -23,11 +24,13 @@ def with_days(guest: Guest, trial: Trial) -> Result:
     """Play a night, and the days that its scenario has. Return the result of the night. Raises NotPlayedError."""
     scenario = guest.scenario
     days_before = DAYS_BEFORE.get(scenario.set, 0)
-    with subscribed(guest) as mailbox:
+    with serve_mail() as mailbox:
+        server = f"--server=127.0.0.1:{mailbox.port}"
+        guest.command("notification", "add", "me", "--mail", EMAIL, server, "--security=none")
         if days_before:
             day.use_before_night(guest, days_before)
         play_night(guest, trial, "--vmid", str(guest.vmid))
-        trial.mails = mailbox.mails
+        trial.mails = mailbox.texts
         # Grading uses the guest, so it comes last: its failures in the logs would help the check.
         if days_before:
             _play(guest, trial, mailbox, BUSY_DAYS if scenario.is_busy else 1)

@@ -6,8 +6,7 @@ from pathlib import Path
 import msgspec
 
 from nanny_ops.machine.procedure.health import recording
-from nanny_ops.machine.procedure.health.course import Course
-from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
+from nanny_ops.machine.procedure.health.course import begin_course
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.recording import RecordedWatch
 
@@ -33,12 +32,7 @@ def load(file: Path) -> list[RecordedWatch]:
 def replay(watch: RecordedWatch) -> Judgement:
     """Judge the recorded looks as ``Watcher`` does; the result is empty if the present rules want further looks."""
     baseline = watch.baseline
-    course = Course(
-        baseline.before,
-        None if watch.is_rolled_back else baseline.last,
-        replaced_images=tuple(image.old_image_id for image in baseline.images),
-        ports=DrawnPorts(set(baseline.drawing)),
-    )
+    course = begin_course(baseline, is_rolled_back=watch.is_rolled_back)
     judgement = Judgement(
         course,
         watch.began,

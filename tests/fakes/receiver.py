@@ -73,11 +73,16 @@ class Mailbox:
     port: int
     mails: list[EmailMessage] = field(default_factory=list)
     needs_login: bool = False
+    #: The subject and the plain text of each mail.
+    texts: list[str] = field(default_factory=list)
 
     async def handle_DATA(self, _server: object, session: Session, envelope: Envelope) -> str:  # noqa: N802
         if self.needs_login and not session.authenticated:
             return "530 5.7.0 Authentication required"
-        self.mails.append(email.message_from_bytes(envelope.original_content, policy=email.policy.default))
+        mail = email.message_from_bytes(envelope.original_content or b"", policy=email.policy.default)
+        body = mail.get_body(("plain",))
+        self.texts.append(f"{mail['subject']}\n{body.get_content() if body else ''}")
+        self.mails.append(mail)
         return "250 OK"
 
 

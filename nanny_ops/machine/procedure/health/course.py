@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from nanny_ops.machine.procedure.health.activity import databases
+from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit
@@ -120,3 +121,13 @@ class Course:
 
 def _with_clients(look: Look) -> set[str]:
     return {name for name, traffic in look.traffic.items() if traffic.clients}
+
+
+def begin_course(baseline: Baseline, *, is_rolled_back: bool) -> Course:
+    """Return the course of a new watch of a patch."""
+    return Course(
+        baseline.before,
+        None if is_rolled_back else baseline.last,  # that look was at the versions which the rollback has removed
+        replaced_images=tuple(one.old_image_id for one in baseline.images),
+        ports=DrawnPorts(set(baseline.drawing)),
+    )

@@ -16,8 +16,7 @@ from nanny_ops.machine.procedure.health.activity import intake
 from nanny_ops.machine.procedure.health.asking import caller, coverage
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import ENGINE
-from nanny_ops.machine.procedure.health.course import Course
-from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
+from nanny_ops.machine.procedure.health.course import Course, begin_course
 from nanny_ops.machine.procedure.health.judgement import Judgement, any_service
 from nanny_ops.machine.procedure.health.kinds import own_checks
 from nanny_ops.machine.procedure.health.look import Look
@@ -154,12 +153,7 @@ class Watcher:
     def _begin(self, baseline: Baseline) -> Judgement:
         context = self._context
         is_rolled_back = self._stage == "after_rollback" or context.plan.after_rollback
-        course = Course(
-            baseline.before,
-            None if is_rolled_back else baseline.last,  # that look was at the versions which the rollback has removed
-            replaced_images=tuple(one.old_image_id for one in baseline.images),
-            ports=DrawnPorts(set(baseline.drawing)),
-        )
+        course = begin_course(baseline, is_rolled_back=is_rolled_back)
         return Judgement(
             course,
             context.pace.tick(),
