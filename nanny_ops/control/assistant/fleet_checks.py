@@ -20,6 +20,7 @@ from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
 from nanny_ops.control.patching import guest_disks
+from nanny_ops.control.rollouts.store import careful_store
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.protocol.agents.feature import STRICT_POLICY
 from nanny_ops.protocol.agents.policy import has_chosen_scripts
@@ -41,6 +42,8 @@ METADATA_FULL, METADATA_RELIEVED = 0.8, 0.75
 DETAIL_CAP = 900
 #: What is wrong with an object: empty if nothing is, None if that is unknown.
 Details = Mapping[Target, str | None]
+#: A careful rollout counts as a schedule for so long, since cron or a playbook may start one each month.
+CRON_DAYS = 35
 
 
 def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
@@ -218,10 +221,11 @@ def _add_metadata(view: FleetView, item: Target, found: dict[Target, str | None]
 
 def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details:
     cover = schedule_cover.of_team(view.tx, team_id)
+    covered = cover.scheduled | careful_store.patched_since(view.tx, team_id, view.now - timedelta(days=CRON_DAYS))
 
     def detail(guest: Target) -> str | None:
         system = (guest.body.get("guest_agent") or {}).get("os_id")
-        if (guest.scope, guest.order_target) in cover.scheduled:
+        if (guest.scope, guest.order_target) in covered:
             return ""
         can_be_patched = guest.is_up and (guest.kind == "lxc" or system)
         if not can_be_patched:

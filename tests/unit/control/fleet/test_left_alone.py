@@ -1,7 +1,7 @@
 """Each kind of guest has one answer to what keeps it current, and one that is left alone is never up to date."""
 
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
@@ -9,6 +9,7 @@ import pytest
 from nanny_ops.control.assistant import fleet_checks
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet import left_alone, patch_metrics, patch_status, selection
 from nanny_ops.control.fleet.store import patch_status_store
@@ -226,3 +227,18 @@ def test_a_restricted_guest_agent_is_a_finding_until_a_dry_run_passes(sim: Simul
     check(sim)
     assert row_of(sim, "nas").kept_by == ""
     assert findings() == []
+
+
+def test_a_guest_that_cron_patches_lacks_no_schedule_until_that_ceases(database: Database, now: datetime) -> None:
+    fleet = PackagedFleet(database, now, {"lab": [], "web": []})
+    for name, mode in (("web", "apply"), ("lab", "dry-run")):
+        fleet.start(careful=True, all=False, select={"names": [name]}, policy={"mode": mode}, recheck_minutes=0)
+        fleet.run(120)
+
+    def unscheduled(days: int) -> list[str]:
+        placed_at = now - timedelta(days=days)
+        database.write_now(lambda tx: tx.connection.execute(operations.update().values(created_at=placed_at)))
+        found = database.read_now(lambda tx: list(fleet_checks.run(FleetView(tx, PERSON, Settings(), now), TEAM)))
+        return [item.name for item in found if item.kind == "no_schedule" and item.detail]
+
+    assert [unscheduled(31), unscheduled(36)] == [["lab (100)"], ["lab (100)", "web (101)"]]
