@@ -60,6 +60,8 @@ class Search:
     #: Versions that stay held until they are replaced or released, and those of them that tries have proven guilty.
     found: list[Version] = field(default_factory=list)
     proven: list[Version] = field(default_factory=list)
+    #: Proven versions that a user has released. Their proof counts again if they are found again.
+    once_proven: list[Version] = field(default_factory=list)
     #: Former leads, without which the target has failed too. They may be a second cause, so they wait for a pass.
     doubted: list[Version] = field(default_factory=list)
     #: Versions that are no longer suspected, and that the next try installs.
@@ -156,7 +158,8 @@ class Search:
         ``pending`` names the updates that are left, and ``unasked`` those of them that its order did not select.
         """
         gone = [one for one in (*self.blamed, *self._pooled) if one[0] not in pending and one not in installed]
-        search = replace(self, clones=None)._cleared(installed, unasked)
+        once_proven = [one for one in excepting(self.once_proven, installed) if one[0] in pending]
+        search = replace(self, clones=None, once_proven=once_proven)._cleared(installed, unasked)
         return search._withdrawing(gone)._settled(has_passed=bool(installed))
 
     def after_clone(self, installed: Pool, *, has_broken: bool) -> Self:
@@ -190,7 +193,8 @@ class Search:
 
     def without(self, versions: Collection[Version]) -> Self:
         """Return the search after a user has released these versions."""
-        return replace(self._withdrawing(versions), clones=None)._settled(has_passed=False)
+        once_proven = sorted({*self.once_proven, *set(self.proven).intersection(versions)})
+        return replace(self._withdrawing(versions), clones=None, once_proven=once_proven)._settled(has_passed=False)
 
     @property
     def _pooled(self) -> list[Version]:
@@ -256,7 +260,7 @@ class Search:
 
     def _settled(self, *, has_passed: bool) -> Self:
         """Hold the pools for good that need no further try, and free what only explained failures have suspected."""
-        found, proven = list(self.found), list(self.proven)
+        found, proven = list(self.found), [*self.proven, *self.once_proven]
         open_pools: list[Pool] = []
         for pool in sorted(self.pools, key=lambda pool: len(pool.versions)):
             is_explained = any(other.has_cause and other.is_within(pool) for other in open_pools)

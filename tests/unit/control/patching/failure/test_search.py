@@ -165,3 +165,12 @@ def test_a_search_that_an_earlier_release_has_stored_holds_the_same_versions(wit
     old = {"blamed": versions[:2], "doubted": versions[1:2], "pool": versions[2:], "has_cause": True, "tries": None}
     search = msgspec.convert(stored_search.upgraded(old | {"withheld": withheld, "failures": failures}), Search)
     assert search.held == versions[: 2 + withheld]
+
+
+def test_a_proven_version_that_is_released_and_fails_again_keeps_its_proof() -> None:
+    bad = updates(1)
+    released = Search(found=bad, proven=bad, limits=THOROUGH).without(bad)
+    assert (released.held, released.proven) == ([], [])
+    failed = Pool(sources=[bad]).led_by(bad, "strong")
+    assert released.after_failure(failed).proven == bad
+    assert released.after_pass(bad, pending=()).after_failure(failed).proven == []
