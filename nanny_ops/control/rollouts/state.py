@@ -19,6 +19,7 @@ from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, ReasonCode, RingProgress
 from nanny_ops.control.rollouts.store.wait_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts.tested import Tested
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.rollout import RolloutRequest, RolloutState
 from nanny_ops.protocol.text.clock import stamp_optional
@@ -146,9 +147,11 @@ class Run:
         tested_store.drop(self.tx, self.order.id)
         bare, lost = self.unprotected(), caveats.patches_with_loss(self.tx, self.order.id)
         reason += caveats.sentence(caveats.UNPROTECTED, bare) + caveats.sentence(caveats.LOST, lost)
+        if broken := to_repair(self.tx, self.order):  # the counts have such a target as succeeded if its patch has
+            reason += f" In need of repair: {join_names(broken)}."
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = lifecycle.move(self.tx, self.order, status, self.now, **values)
-        counts = {"unprotected": len(bare), "lost": len(lost), "to_repair": len(to_repair(self.tx, self.order))}
+        counts = {"unprotected": len(bare), "lost": len(lost), "to_repair": len(broken)}
         marks = {name: count for name, count in counts.items() if count}
         self.emit("ended", outcome=outcome.value, **marks)
 

@@ -7,6 +7,8 @@ from fastapi.testclient import TestClient
 from typer.testing import CliRunner
 
 from nanny_ops.cli.operator.patching import patch
+from nanny_ops.control.schedules import hold_list
+from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import TroubledFleet
 from tests.unit.control.admin.test_left_behind import client_of
 
@@ -42,6 +44,7 @@ def test_a_rollout_names_a_broken_guest_unless_that_broke_after_its_end(fleet: T
     rollout = fleet.get(later).json()
     assert rollout["outcome"] == "ok"
     assert rollout["to_repair"] == ["shop"]
+    assert rollout["reason"].endswith(" In need of repair: shop.")
     assert rollout["needs_attention"] is True
     assert fleet.get(earlier).json()["to_repair"] == []
 
@@ -77,3 +80,11 @@ def test_the_report_of_a_run_without_a_schedule_names_none(fleet: TestClient, si
     report = fleet.get(f"/api/reports/{key}").text
     assert "each later run leaves it out until it is repaired" in report
     assert "the schedule" not in report
+
+
+@pytest.mark.parametrize(("state", "is_pending"), [("works", True), ("needs_repair", False)])
+def test_the_list_of_updates_names_no_installed_suspect(sim: TroubledFleet, state: str, is_pending: bool) -> None:
+    sim.leave("shop", state)
+    assert sim.suspects()["shop-app"].targets
+    sentences = sim.database.read_now(lambda tx: hold_list.sentences(tx, [TEAM], sim.now))
+    assert any("shop-app" in text for text in sentences.values()) is is_pending
