@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import UNLISTED
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import regressions
 from nanny_ops.control.patching.observation import period as observation_period
-from nanny_ops.control.patching.observation.period import Period
+from nanny_ops.control.patching.observation.period import RETRY_AFTER, Period
 from nanny_ops.control.patching.store import observation_store
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
@@ -32,8 +32,6 @@ from nanny_ops.protocol.text.clock import stamp
 INTERVAL = 15
 #: How long a check waits for its agent, and the seconds that it may run.
 EXPIRY, TIMEOUT_SECONDS = timedelta(minutes=15), 300
-#: When a target is considered again that is stopped, or whose agent is offline.
-RETRY_AFTER = timedelta(minutes=30)
 #: How long a check waits while any target of its team is changed; a server that restarts makes its clients fail.
 PATIENCE = timedelta(hours=2)
 

@@ -19,6 +19,8 @@ from nanny_ops.protocol.regression import OBSERVATION_PERIOD, RegressionOrder
 FIRST_DAY = tuple(timedelta(hours=hours) for hours in (2, 6, 11, 15))
 #: The daily check usually comes sooner. But each patch puts that off, and its interval may be longer.
 LONGEST_GAP = timedelta(hours=25)
+#: When a target is considered again that is stopped or locked, or whose agent is offline.
+RETRY_AFTER = timedelta(minutes=30)
 #: No check begins so shortly before the end of the period, since the node counts from a slightly earlier time.
 MARGIN = timedelta(hours=2)
 

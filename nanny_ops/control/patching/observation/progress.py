@@ -1,5 +1,6 @@
 """What the end of a patch or a dry run means for the observation of its target. This places no order."""
 
+from dataclasses import replace
 from datetime import datetime
 
 from nanny_ops.control.agents.store import agent_store
@@ -11,7 +12,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import regressions
 from nanny_ops.control.patching.observation import news
 from nanny_ops.control.patching.observation import period as observation_period
-from nanny_ops.control.patching.observation.period import FIRST_DAY, Period
+from nanny_ops.control.patching.observation.period import FIRST_DAY, RETRY_AFTER, Period
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
 from nanny_ops.protocol.logic import step_end
@@ -39,10 +40,17 @@ def after_result(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
 
 
 def after_failed_check(tx: Tx, order: StoredOrder) -> None:
-    """Store that a regression check has ended without a comparison."""
-    if order.guest_id is None and order.outcome not in {Outcome.CANCELLED, Outcome.TARGET_STOPPED}:
+    """Store that a regression check has ended without a comparison, and repeat it soon if it was only prevented."""
+    if order.guest_id is not None or order.outcome == Outcome.CANCELLED:
+        return
+    place = status_update.place(tx, order)
+    if order.outcome != Outcome.TARGET_STOPPED:
         reason = shortened(f"It has compared nothing. {order.reason}".strip(), MAX_REASON)
-        regressions.record_unread(tx, status_update.place(tx, order), reason)
+        regressions.record_unread(tx, place, reason)
+    found = observation_period.of(patch_status_store.find(tx, *place))
+    if found is not None and step_end.was_prevented(patch_verdict.end_of(tx, order)):
+        retry_at = (order.finished_at or order.created_at) + RETRY_AFTER
+        observation_period.put(tx, place, replace(found, due_at=min(found.due_at, retry_at)))
 
 
 def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:

@@ -23,7 +23,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REGRESSION_CHECK
 from nanny_ops.protocol.patch import PatchRequest
 from tests.fakes.packaged_fleet import Guest, PackagedFleet
-from tests.fakes.simulated_fleet import TEAM
+from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
 from tests.unit.control.patching.observation.conftest import SHOP, ObservedFleet
 
 
@@ -141,3 +141,13 @@ def test_a_regression_is_followed_only_by_orders_that_read(sim: ObservedFleet) -
     for spec in (job.order.request_as(PatchSpec) for job in sim.jobs[1:]):
         assert spec.is_only_regression_check
         assert not any([spec.remedy_until, spec.restart_services, spec.start_stopped, spec.hooks, spec.verifies])
+
+
+def test_a_check_that_meets_a_backup_is_repeated_after_half_an_hour(
+    sim: ObservedFleet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sim.machines["shop"].prevented["dry-run"] = [("blocked", "locked")]
+    with monkeypatch.context() as locked:
+        locked.setattr(ObservedFleet, "finish", SimulatedFleet.finish)
+        assert sim.wait(15) == 1
+    assert [sim.wait(0.4), sim.wait(0.2), sim.wait(1)] == [0, 1, 0]
