@@ -69,6 +69,9 @@ _OF_ANOTHER = re.compile(
     r"|upstream (prematurely|timed out)|no (live upstreams|server available)|dependency failed"
 )
 _INABILITY = re.compile(r"(?i)cannot|can't|could not|unable to")
+#: A line of prose that was wrapped for a terminal, and the rest of its sentence.
+_WRAPPED = re.compile(r"(?=.{60,80}$).*(?: [a-z]+,?){3}")
+_REST_OF_SENTENCE = re.compile(r"(?:[a-z]+,? )*[a-z]+\.(?= |$)")
 
 
 def gravity(text: str) -> int:
@@ -191,10 +194,12 @@ def shortened(line: LogLine, width: int) -> LogLine:
 
 
 def _completed(line: LogLine | None, lines: Sequence[LogLine]) -> LogLine | None:
-    """Return an error, joined with the next line if it only announces that one, or that is the detail of a refusal."""
+    """Return an error, joined with the line that it announces, the detail of a refusal, or the end of its sentence."""
     if line is None or not gravity(line.text):
         return None
-    following = lines[lines.index(line) + 1 :][:1]
+    following = lines[lines.index(line) + 1 :][:2]
+    if _WRAPPED.fullmatch(line.text) and (rest := _REST_OF_SENTENCE.match(" ".join(one.text for one in following))):
+        return replace(line, text=f"{line.text} {rest[0]}")
     # The detail of a mere error may quote rows.
     if following and "FATAL:" in line.text and (detail := re.search("DETAIL: .*", following[0].text)):
         return replace(line, text=f"{line.text} {detail[0]}")

@@ -156,3 +156,10 @@ def test_the_setting_that_haproxy_rejects_is_quoted_and_not_its_summary() -> Non
         "haproxy.service: Failed with result 'exit-code'.",
     ]
     assert since_change([], journal) == cause
+
+
+def test_a_wrapped_sentence_is_quoted_to_its_end() -> None:
+    first = "curl failed to verify the legitimacy of the server and therefore could not"
+    second = "establish a secure connection to it. To learn more about this situation and"
+    assert since_change([], [first, second]) == f"{first} establish a secure connection to it."
+    assert since_change([], [first, "Closing the connection."]) == first
