@@ -10,6 +10,7 @@ from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure import target_network
 from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.regressions import stops
 from nanny_ops.machine.proxmox.task import Pace
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
 from tests.machines.server_guest import ServerGuest, server_guest
@@ -89,9 +90,9 @@ def the_patch_passes_and_lists_the_users_of_its_updates(week: RealWeek) -> None:
 
 
 def a_service_that_the_admin_has_stopped_is_no_regression(week: RealWeek) -> None:
-    week.guest.sh("systemctl stop memcached")
+    week.guest.sh("systemctl stop memcached; nginx -s stop; while systemctl -q is-active nginx; do sleep 0.2; done")
     assert week.firm() == {}
-    week.guest.sh("systemctl start memcached")
+    week.guest.sh("systemctl start memcached nginx")
 
 
 def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: RealWeek) -> None:
@@ -125,6 +126,7 @@ def test_regressions_are_found_by_day_and_end_with_their_repair(
 ) -> None:
     with server_guest(tmp_path, SETUP, regression_image) as guest:
         monkeypatch.setattr(target_network, "_pid", lambda _context: guest.container.pid())
+        monkeypatch.setattr(stops, "STARTUP", 1)
         week = RealWeek(tmp_path / "node", guest)
         the_patch_passes_and_lists_the_users_of_its_updates(week)
         a_service_that_the_admin_has_stopped_is_no_regression(week)

@@ -71,6 +71,8 @@ class Unit:
     on_demand: bool = False
     #: Whether it is a job that a timer has started, or one that runs once, and is in progress.
     is_at_work: bool = False
+    #: Whether it forks or notifies systemd when it is ready, which a plain script does not.
+    is_daemon: bool = False
 
     @property
     def is_service(self) -> bool:
@@ -158,6 +160,7 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         queued=bool(number(row["job"])),
         at_boot=row["file_state"] in ("enabled", "generated") or bool(row["wanted_by"] or row["required_by"]),
         on_demand=".socket" in row["triggered_by"],
+        is_daemon=row["type"] in ("forking", "notify", "notify-reload"),
         is_at_work=row["sub"] in ("running", "start") and is_job and not _HOUSEKEEPING.match(row["name"]),
     )
 

@@ -18,6 +18,8 @@ _LACKED_MEMORY = (
 #: The exit codes that ``docker stop`` leaves.
 _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 MAX_ASKED = 20
+#: Seconds within which an exit is that of a failed start, whatever its status is.
+STARTUP = 60
 
 
 def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
@@ -58,8 +60,15 @@ def _is_plainly_stopped(old: Unit, unit: Unit, *, has_booted: bool) -> bool:
         return True
     if unit.active != "inactive":
         return False
+    if _has_shut_down(unit):
+        return True
     is_left_by_boot = has_booted and not old.at_boot
     return is_left_by_boot or not unit.name.endswith(".service") or unit.exit_status in (signal.SIGTERM, signal.SIGINT)
+
+
+def _has_shut_down(unit: Unit) -> bool:
+    """Return whether a daemon has obeyed a command such as ``nginx -s stop``; a script may exit with 0 on any error."""
+    return unit.is_daemon and unit.exit_status == 0 and unit.ended - unit.started > STARTUP
 
 
 def _was_told_to_stop(unit: Unit, journal: str) -> bool:

@@ -126,6 +126,9 @@ function see_crash(text,    lower) {
     else return 0
     return 1
 }
+# PAM and its server may write to different logs, so a login counts for the whole service.
+function login_key(from, who) { if (from !~ /^\t/) sub(/\t.*/, "", from); return from SUBSEP who }
+function note_login(who,    id) { id = login_key(source, who); if (who != "" && moment > last_login[id]) last_login[id] = moment }
 function see_words(text,    shape, work) {
     if (text ~ /^ *[{]|msg=/ && (shape = field(" " text, "msg|message|event")) != "")
         text = field(" " text, "level|severity|lvl") " " shape " " field(text, "err|error")
@@ -138,6 +141,7 @@ function see_words(text,    shape, work) {
     if (text ~ /exited: .*not expected|respawning /) { crash(text, 0); return }
     if (tone_by[shape] == "good") {
         if (work != "") succeed(key("request", work))
+        if (work == "logins") { note_login(user); note_login(client) }
         # A name server may log a query before it knows the result. The names that were asked are private.
         if (work == "queries") asked[source, client, int(moment)] = text ~ / query: / ? successes : 0
         else { kind = key("work", kind_by[shape]); succeed(kind); examples[kind] = text; work_source[kind] = source }

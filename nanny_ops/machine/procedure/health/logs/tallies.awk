@@ -6,6 +6,10 @@ function is_stranger(n) {
     if (clients[n] == "" || is_known(n)) return 0
     return sources[n] in names_clients || (work_of[kinds[n]] == "logins" && clients[n] !~ /^((10|127|192.168|172.(1[6-9]|2.|3[01]))[.]|f[de]|::1)/)
 }
+# A refused login after which its user has logged in; or its client, if the line names no user.
+function is_mistyped(n) {
+    return work_of[kinds[n]] == "logins" && last_login[login_key(sources[n], users[n] != "" ? users[n] : clients[n])] > failure_at[n]
+}
 function is_new(n) { return !((kinds[n], "before") in errors) }
 # For a request, the rule is its status, the kind its route, and the user its whole path.
 function request_counts(n,    id, status, second) {
@@ -22,7 +26,7 @@ function request_counts(n,    id, status, second) {
 }
 function counts(n) {
     if (rules[n] == "always") return 1
-    if (rules[n] == "line") return failure_at[n] < began || !is_stranger(n)
+    if (rules[n] == "line") return failure_at[n] < began || !(is_stranger(n) || is_mistyped(n))
     if (rules[n] == "refusal") return !is_stranger(n) && (clients[n] != "" || is_new(n))
     return request_counts(n)
 }

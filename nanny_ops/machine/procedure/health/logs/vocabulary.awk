@@ -95,5 +95,5 @@ function masked(text,    word, result) {
         result = result word
     }
     result = result text; gsub(/  +/, " ", result); sub(/^[] :,-]+/, "", result)
-    return substr(result, 1, 300)
+    return length(result) > 300 ? substr(result, 1, 297) "..." : result
 }

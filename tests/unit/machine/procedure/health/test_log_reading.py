@@ -181,3 +181,21 @@ def test_the_logs_of_containers_are_read_with_any_driver(tmp_path: Path) -> None
     for name, text in {"var/run/docker.pid": "7", "proc/7/comm": "dockerd", "docker-ps": "1f\n2e"}.items():
         write(tmp_path / name, text)
     assert subjects(look(tmp_path)) == {("container:a", "GET /a"), ("container:b", "GET /b")}
+
+
+@each_shell
+@pytest.mark.parametrize(("next_user", "notes"), [("anna", 0), ("ben", 2)])
+def test_a_mistyped_password_is_no_new_error(tmp_path: Path, shell: list[str], next_user: str, notes: int) -> None:
+    login = "%F %T imap-login: Login: user=<{}>, method=PLAIN, rip=127.0.0.1"
+    refusal = (
+        "%F %T pam_unix(dovecot:auth): authentication failure; tty=dovecot ruser=anna rhost=127.0.0.1  user=anna\n"
+        "%F %T imap-login: Disconnected: Connection closed (auth failed, 1 attempts): user=<anna>, rip=127.0.0.1\n"
+    )
+    write(tmp_path / "var/log/imap.log", lines(login.format("anna"), refusal + login.format(next_user)))
+    found = symptoms.symptoms(reading.read(look(tmp_path, shell)))
+    assert [one.ability for one in found if one.state == "fails"] == ["error_line"] * notes
+
+
+def test_a_quote_that_is_cut_ends_with_dots(tmp_path: Path) -> None:
+    write(tmp_path / "var/log/app.log", lines("%F %T idle", "%F %T ERROR" + " and so on" * 40))
+    assert reading.read(look(tmp_path)).since[0].quote.endswith("...")

@@ -1,9 +1,12 @@
-"""A container that is down. Docker's answer is synthetic."""
+"""A container or a service that is down. The answers of Docker and systemd are synthetic."""
+
+from dataclasses import replace
 
 import pytest
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.regressions import ledger, stops
 from nanny_ops.machine.procedure.regressions.changes import Changes
 from nanny_ops.machine.procedure.regressions.seen import Seen
@@ -25,3 +28,11 @@ def test_a_kill_for_lack_of_memory_is_no_stop(monkeypatch: pytest.MonkeyPatch, a
 def test_a_missing_engine_has_died_unless_the_admin_has_stopped_it(stopped: set, is_lost: bool) -> None:
     seen = Seen(symptoms=[], changes=Changes(), look=Look(profile_rows=["end -"]), stopped=stopped)
     assert ledger._has_lost_engine(seen) is is_lost
+
+
+@pytest.mark.parametrize("other", [{"is_daemon": False}, {"exit_status": 1}, {"ended": 1002}, {"active": "failed"}])
+def test_only_the_clean_exit_of_a_daemon_that_had_run_is_a_stop(other: dict) -> None:
+    running = Unit(name="nginx.service", is_daemon=True, started=1000)
+    ended = replace(running, active="inactive", ended=9000)
+    assert stops._is_plainly_stopped(running, ended, has_booted=False)
+    assert not stops._is_plainly_stopped(running, replace(ended, **other), has_booted=False)
