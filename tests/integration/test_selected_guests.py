@@ -109,6 +109,7 @@ def test_selected_guest_is_started_patched_and_stopped(name: str, case: Case, mo
     assert lacking == ([] if case.is_patched else [name])
     assert guest.started_at is None
     assert len(guest.entry.snapshots) == int(case.is_patched)
+    assert "check failed" not in str(night)
 
 
 def test_hibernated_vm_is_not_started(monkeypatch: pytest.MonkeyPatch) -> None:

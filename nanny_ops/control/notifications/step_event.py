@@ -36,7 +36,7 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
         return _is_repeated(order)
     if parent is None or parent.kind != "rollout":
         return False
-    if order.kind == "patch" and order.request_as(PatchSpec).client:
+    if order.kind == "patch" and ((spec := order.request_as(PatchSpec)).client or spec.guesses_system):
         return True
     target = _target(tx, order)
     if target is not None and _is_harmless_try(target, order):

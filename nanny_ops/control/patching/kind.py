@@ -60,7 +60,7 @@ from nanny_ops.control.scripts.store.script_store import Script
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
-from nanny_ops.patch_scripts.distribution import named
+from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
 from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RESTART_SERVICES
@@ -126,8 +126,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if request.backup_storage == ANY_STORAGE:
             request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
         _refuse_held([*request.only, *request.include_held], held)
-        script, node_script = _for_node(tx, agent, target, _choose_script(tx, agent, target, request))
-        spec = _for_script(tx, replace(_spec_of(request, held), node_script=node_script), agent, script, key)
+        script, is_guess = _choose_script(tx, agent, target, request)
+        script, node_script = _for_node(tx, agent, target, script)
+        spec = replace(_spec_of(request, held), node_script=node_script, guesses_system=is_guess)
+        spec = _for_script(tx, spec, agent, script, key)
         spec = _with_checks(tx, spec, person, agent, key, now)
         if not spec.is_only_regression_check:
             spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
@@ -209,6 +211,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
         advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
+        if _has_guessed_wrong(order, report):
+            advice = ["The system of this VM was unknown, and has now been read. Order again to use its own script."]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
@@ -376,6 +380,13 @@ def _current(tx: Tx, order: StoredOrder, report: PatchReport) -> PatchReport:
     return replace(report, protection=replace(shield, removed_since=True)) if gone else report
 
 
+def _has_guessed_wrong(order: StoredOrder, report: PatchReport | None) -> bool:
+    """Return whether an order that no rollout repeats has found a system for which there is another script."""
+    if order.parent_id or not order.request_as(PatchSpec).guesses_system or report is None or report.system is None:
+        return False
+    return script_for([report.system.id])[0] not in ("", script_for([guest_system.FIRST_GUESS])[0])
+
+
 def _was_rebooted(tx: Tx, order: StoredOrder) -> bool:
     """Return whether a later order has rebooted the target of a patch."""
     same = {"agent_id": order.agent_id, "target": order.target, "outcome": Outcome.OK.value}
@@ -468,10 +479,11 @@ def _refuse_left_alone(tx: Tx, person: Person, agent: Agent, target: Target, mod
         raise NoScriptForTarget(alone.reason, kept_by=alone.kept_by)
 
 
-def _choose_script(tx: Tx, agent: Agent, target: Target, request: PatchRequest) -> Script:
-    """Return the script that is named, or the shipped one for the target, in a version that its node allows."""
+def _choose_script(tx: Tx, agent: Agent, target: Target, request: PatchRequest) -> tuple[Script, bool]:
+    """Return the named script, or the shipped one in a version that the node allows; and whether that is a guess."""
     if request.script_id:
-        return scripts.named(tx, request.script_id, [agent.team_id])
+        return scripts.named(tx, request.script_id, [agent.team_id]), False
+    is_guess = False
     guest, checked = target.guest, _checked(tx, agent, target)
     if guest is None or (guest.kind == "lxc" and not guest.ostype):
         names = guest_system.with_checked([agent.platform, agent.platform_family], checked)
@@ -480,8 +492,8 @@ def _choose_script(tx: Tx, agent: Agent, target: Target, request: PatchRequest) 
         if guest.kind == "qemu" and not named(names):
             if not (request.start_stopped and guest.status == "stopped"):
                 raise NoScriptForTarget(guest_system.unknown_reason(tx, guest))
-            names = [guest_system.FIRST_GUESS]
-    return scripts.among(tx, scripts.for_families(tx, names), policies.pinned_scripts(tx, agent))
+            names, is_guess = [guest_system.FIRST_GUESS], True
+    return scripts.among(tx, scripts.for_families(tx, names), policies.pinned_scripts(tx, agent)), is_guess
 
 
 def _checked(tx: Tx, agent: Agent, target: Target) -> dict[str, Any]:

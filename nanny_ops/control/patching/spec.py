@@ -56,6 +56,8 @@ class PatchSpec(PatchOptions):
     node_script: str = ""
     #: The script that its request has named; empty if it runs the usual one, and in orders before 0.5.0.
     script_id: str = ""
+    #: Whether its script is a guess, since it starts a VM whose system is unknown.
+    guesses_system: bool = False
     #: As in ``PatchTerms``.
     ignore_exclusion: bool = False
     #: The dry run that it follows.

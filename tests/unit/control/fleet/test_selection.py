@@ -7,10 +7,12 @@ import pytest
 
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.store import inventory_store, patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.errors import ValidationFailed
+from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.text.clock import from_micros
 from tests.unit.control import batch_site
@@ -147,3 +149,29 @@ def test_a_selection_does_not_read_the_orders_of_the_past(site: Database) -> Non
     after = cost_of(site, choose_all)
     assert after.queries == before.queries
     assert after.steps < before.steps + 500, "less than a step for each that it need not know"
+
+
+@pytest.mark.parametrize(
+    ("status", "checked", "mode", "why"),
+    [
+        ("stopped", {}, "apply", "no_script"),
+        ("stopped", {}, "dry-run", ""),
+        ("stopped", {"system": {"id": "debian"}}, "apply", ""),
+        ("stopped", {"system": {"id": "rocky"}}, "apply", "excluded"),
+        ("paused", {"system": {"id": "debian"}}, "apply", "stopped"),
+    ],
+)
+def test_batch_takes_a_vm_that_is_off_by_its_last_check(
+    site: Database, now: datetime, status: str, checked: dict[str, Any], mode: Any, why: str
+) -> None:
+    def add(tx: Tx) -> None:
+        inventory_store.add_guests(
+            tx, [batch_site.guest(300, "off", "pve1", now, kind="qemu", ostype="l26", status=status)]
+        )
+        patch_status_store.put(tx, patch_status_store.Upkeep("c1", "qemu:300", TEAM, body=checked))
+
+    site.write_now(add)
+    patching = selection.Patching(PatchTerms(mode=mode, start_stopped=True), now)
+    found = choose(site, Select(vmids=[300]), Select(os=["redhat"]), start_stopped=True, patching=patching)
+    assert [one.why for one in found.skipped] == ([why] if why else [])
+    assert len(found.targets) == (0 if why else 1)

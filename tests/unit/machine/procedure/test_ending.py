@@ -33,6 +33,7 @@ pytestmark = pytest.mark.safeguard
 FAILED = {"kind": "failed", "name": "app", "line": "no such disk", "decisive": True}
 HALF = {"kind": "interrupted", "what": "app (half-configured)", "repaired": False}
 PUT_BACK = {"kind": "left", "name": "app", "old_version": "1", "version": "2", "why": "failed"}
+OTHER_SYSTEM = b'nanny-note {"kind":"system","id":"fedora","version":"42"}\n[]\n'
 OFFLINE = {"kind": "no_network"}
 WATCHED = replace(SNAPSHOT, probes=[*SNAPSHOT.probes, Probe(kind="services")])
 
@@ -59,6 +60,7 @@ def after_the_script(play: Play, **state: Any) -> None:
         (says(Outcome.SCRIPT_FAILED, OFFLINE), StepEnd.NO_NETWORK),
         (says(Outcome.PARTIAL, OFFLINE), StepEnd.NO_NETWORK),
         (says(Outcome.BLOCKED), StepEnd.PACKAGES_LOCKED),
+        (lambda: RunResult(Outcome.SCRIPT_FAILED, "It is Fedora.", ended(3, OTHER_SYSTEM)), StepEnd.FAILED_UNCHANGED),
         (says(Outcome.NOTHING_TO_DO), StepEnd.NOTHING_TO_DO),
         (says(Outcome.UNTESTED), StepEnd.FAILED_UNCHANGED),
         (says(Outcome.DISK_FULL, {"kind": "ended", "how": "disk_full"}), StepEnd.NO_WAY_BACK),
