@@ -51,9 +51,13 @@ def request_of(order: StoredOrder) -> RolloutRequest:
 
 def to_repair(tx: Tx, order: StoredOrder) -> list[str]:
     """Return the names of the targets that a rollout has left broken, also by an earlier patch."""
+    return [target.name for target in _broken_targets(tx, order)]
+
+
+def _broken_targets(tx: Tx, order: StoredOrder) -> list[rollout_store.Target]:
     places = left_broken.places(tx, order.team_id, order.finished_at)
     targets = rollout_store.targets_among(tx, order.id, {key for _, key in places}) if places else []
-    return [target.name for target in targets if target.place in places]
+    return [target for target in targets if target.place in places]
 
 
 def summary(counts: Counter[str]) -> str:
@@ -147,8 +151,9 @@ class Run:
         tested_store.drop(self.tx, self.order.id)
         bare, lost = self.unprotected(), caveats.patches_with_loss(self.tx, self.order.id)
         reason += caveats.sentence(caveats.UNPROTECTED, bare) + caveats.sentence(caveats.LOST, lost)
-        if broken := to_repair(self.tx, self.order):  # the counts have such a target as succeeded if its patch has
-            reason += f" In need of repair: {join_names(broken)}."
+        broken, named = _broken_targets(self.tx, self.order), {patch.id for patch in lost}
+        if names := [one.name for one in broken if one.state == "succeeded" and one.orders.patch not in named]:
+            reason += f" In need of repair: {join_names(names)}."
         values = {"outcome": outcome.value, "reason": reason, "result": {"counts": dict(self.counts())}}
         self.order = lifecycle.move(self.tx, self.order, status, self.now, **values)
         counts = {"unprotected": len(bare), "lost": len(lost), "to_repair": len(broken)}

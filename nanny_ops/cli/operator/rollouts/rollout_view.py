@@ -8,7 +8,13 @@ from typing import Any
 
 import typer
 
-from nanny_ops.cli.operator.patching.patch_batch import SKIPPED, format_counts, split_skipped, warn_of_repairs
+from nanny_ops.cli.operator.patching.patch_batch import (
+    SKIPPED,
+    format_counts,
+    repair_note,
+    split_skipped,
+    warn_of_repairs,
+)
 from nanny_ops.cli.operator.support.choice import FAILING
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal.table import (
@@ -177,7 +183,8 @@ def _show_end(client: Client, rollout: Rollout) -> None:
 
 def _headline(rollout: Rollout, name: str) -> str:
     what = "" if rollout.request.policy.mode == "apply" else " (dry run)"
-    return f"{name}{what} is {rollout.state.replace('_', ' ')}: {format_counts(rollout.counts)}."
+    counts = format_counts(rollout.counts) + repair_note(rollout.to_repair)
+    return f"{name}{what} is {rollout.state.replace('_', ' ')}: {counts}."
 
 
 def _targets_in(client: Client, rollout: Rollout, *states: str) -> list[RolloutTarget]:

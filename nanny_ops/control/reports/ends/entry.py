@@ -12,6 +12,7 @@ from nanny_ops.control.patching.failure import (
     failure_history,
     held_suspects,
     held_versions,
+    left_broken,
     next_steps,
     patch_story,
     story,
@@ -283,7 +284,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         told = replace(told, summary="")  # its status says that it was rolled back
         if next_steps.is_superseded(tx, patch):
             state, undone = story.RESTORED, []
-        elif next_steps.goes_on(tx, patch):
+        elif next_steps.goes_on(tx, patch) and not left_broken.condition_of(tx, patch).may_be_broken:
             lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
             state, undone = f"It runs as before{lacks}.", []
     advice = [state, told.next_step]
