@@ -61,6 +61,9 @@ class Ring:
     tags: Words = field(default_factory=list)
     percent: Annotated[int, Ge(1), Le(100)] | None = None
     concurrency: Annotated[int, Ge(1), Le(200)] = 4
+    #: Only begin with ``concurrency``, and take one more target for each that succeeds, up to the limits of node,
+    #: storage and cluster. An update that no target has passed still goes to no more than ``concurrency`` at a time.
+    widen: bool = False
     #: Time to wait after the last target; the ring's targets must then still run and pass their probes.
     bake_seconds: Annotated[int, Ge(0), Le(30 * 86_400)] = 0
     #: The error budget, as a number and as a share of the ring; the larger one counts.
@@ -111,6 +114,11 @@ class RolloutTerms:
     def compares_services(self) -> bool:
         """Return whether it installs updates, and compares each target with its state before them."""
         return self.policy.mode == "apply" and any(probe.kind == "services" for probe in self.policy.probes)
+
+    @property
+    def widens(self) -> bool:
+        """Return whether a ring widens; the targets that the last run has missed then go first."""
+        return any(ring.widen for ring in self.rings)
 
     @property
     def continues(self) -> bool:
@@ -253,6 +261,10 @@ class PlannedTarget:
     serves_dns: bool = False
     #: The guests whose services it uses, by its connections; within a ring they are patched before it.
     uses: list[str] = field(default_factory=list)
+    #: The storages whose limits its patch counts against; one that is not shared as ``NODE/STORAGE``.
+    storages: list[str] = field(default_factory=list)
+    #: Whether the last run has not got to it, so that it goes first in its ring.
+    was_missed: bool = False
 
     @property
     def image_updates(self) -> list[str]:
@@ -291,6 +303,7 @@ class PlannedRing:
     error_budget: int
     accept: list[str]
     targets: list[PlannedTarget]
+    widen: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -308,6 +321,8 @@ class RolloutPlan:
     estimated_end: str | None
     #: Values of the selection and of the exclusion that no host or guest has; empty once the rollout has ended.
     unmatched: list[str] = field(default_factory=list)
+    #: In the preview of a careful rollout: why its targets may not fit into its time, and what to change.
+    time_warning: str = ""
 
     def has_host(self) -> bool:
         """Return whether a host is among the targets; its reboot would stop its guests."""

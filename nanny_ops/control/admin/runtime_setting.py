@@ -10,8 +10,8 @@ from pydantic import ValidationError
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.admin.store import runtime_setting_store
+from nanny_ops.control.db import setting_store
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.patching.store.prune_store import CONFIGURED_SWITCH
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, Forbidden, ValidationFailed
 
@@ -72,11 +72,12 @@ async def refresh(database: Database, settings: Settings) -> None:
 
 
 def publish(tx: Tx, settings: Settings) -> None:
-    """Store ``snapshot_prune`` of the configuration; rollouts and schedules draft patches from the database alone."""
-    if "snapshot_prune" in settings.model_fields_set:
-        runtime_setting_store.put(tx, CONFIGURED_SWITCH, settings.snapshot_prune)
-    else:
-        runtime_setting_store.remove(tx, CONFIGURED_SWITCH)
+    """Store those values of the configuration that rollouts and schedules need."""
+    for name in setting_store.PUBLISHED:
+        if name in settings.model_fields_set:
+            runtime_setting_store.put(tx, setting_store.CONFIGURED + name, str(getattr(settings, name)))
+        else:
+            runtime_setting_store.remove(tx, setting_store.CONFIGURED + name)
 
 
 def describe(person: Person, settings: Settings) -> list[RuntimeSetting]:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any
 
+from nanny_ops.control.db import setting_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.orders import breaker, watched
@@ -43,6 +44,16 @@ def bounds_of(settings: Settings) -> Bounds:
     """Return the configured limits."""
     rest = Pause(settings.patch_rest_failures, timedelta(seconds=settings.patch_rest_seconds))
     return Bounds(settings.patch_node_limit, settings.patch_storage_limit, settings.patch_cluster_limit, rest)
+
+
+def stored_bounds(tx: Tx) -> Bounds:
+    """Return the limits of node, storage and cluster, for work that has only the database."""
+    values = setting_store.in_force(tx)
+    return Bounds(
+        int(values.get("patch_node_limit", Bounds.node)),
+        int(values.get("patch_storage_limit", Bounds.storage)),
+        int(values.get("patch_cluster_limit", Bounds.cluster)),
+    )
 
 
 @dataclass(frozen=True)
@@ -95,6 +106,11 @@ def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: dateti
     return [order for order in queued if _place(order) not in taken][:NEXT]
 
 
+def disk_storages(body: Mapping[str, Any]) -> set[str]:
+    """Return the storages of a guest's volumes."""
+    return {found[1] for key, value in body.items() if DISK.fullmatch(key) and (found := VOLUME.match(str(value)))}
+
+
 def _older(
     tx: Tx,
     asking: StoredOrder,
@@ -122,7 +138,7 @@ def _full(
 ) -> Wait | None:
     ahead = len(running) + len(older) - bound
     if ahead >= 0:
-        ahead -= watched.excused(tx, [order.id for order in running], bound)
+        ahead -= watched.allowance(len(watched.among(tx, [order.id for order in running])), bound)
     if ahead < 0:
         return None
     behind = f", and {counted(len(older), 'that waits', 'that wait')} came earlier" if older else ""
@@ -155,8 +171,7 @@ def _used(
     """Return the storages of a guest's disks and of its backup: a shared one once, others for each node."""
     body = bodies.get(order.vmid or 0, {})
     node = str(body.get("node", ""))
-    names = {found[1] for key, value in body.items() if DISK.fullmatch(key) and (found := VOLUME.match(str(value)))}
-    names |= find(order.kind).protected_on(order) or set()
+    names = disk_storages(body) | (find(order.kind).protected_on(order) or set())
     return {("" if shared.get((node, name), True) else node, name) for name in names}
 
 

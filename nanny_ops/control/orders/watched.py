@@ -11,9 +11,12 @@ from nanny_ops.protocol.logic.progress import RUNNING, WATCH
 PER_SLOT = 2
 
 
-def excused(tx: Tx, order_ids: Sequence[str], limit: int) -> int:
-    """Return how many of these orders do not count against a limit; a limit of 1 means strictly one at a time."""
-    if limit == 1 or not order_ids:
-        return 0
-    outcomes = event_store.outcomes_of_step(tx, order_ids, WATCH)
-    return min(sum(outcome == RUNNING for outcome in outcomes.values()), PER_SLOT * limit)
+def among(tx: Tx, order_ids: Sequence[str]) -> set[str]:
+    """Return those of some orders that only watch."""
+    outcomes = event_store.outcomes_of_step(tx, order_ids, WATCH) if order_ids else {}
+    return {order_id for order_id, outcome in outcomes.items() if outcome == RUNNING}
+
+
+def allowance(count: int, limit: int) -> int:
+    """Return how many watched patches do not count against a limit; a limit of 1 means strictly one at a time."""
+    return 0 if limit == 1 else min(count, PER_SLOT * limit)

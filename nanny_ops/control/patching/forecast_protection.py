@@ -5,6 +5,10 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Literal
 
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage, guest_disks
@@ -161,6 +165,13 @@ def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage], *, bind
         else:
             used[storage.name] = storage
     return Shield("snapshot", doubt, _availability(list(used.values()), storages, "snapshot"))
+
+
+def allows_snapshot(tx: Tx, agent: Agent, guest: Guest) -> bool:
+    """Return whether a guest's disks allow a snapshot on its node."""
+    policy = policies.get_policy(tx, agent) if can_skip_mounts(guest.body) else None
+    storages = backup_storage.on_node(tx, guest)
+    return of_disks(guest.body, storages, bind_snapshots=bool(policy and policy.bind_snapshots)).kind == "snapshot"
 
 
 def _backup(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:

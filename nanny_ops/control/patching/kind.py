@@ -33,6 +33,7 @@ from nanny_ops.control.patching import (
     carried_baseline,
     cve,
     explanation,
+    forecast_protection,
     hold,
     image,
     options,
@@ -130,6 +131,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         script, node_script = _for_node(tx, agent, target, script)
         spec = replace(_spec_of(request, held), node_script=node_script, guesses_system=is_guess)
         spec = _for_script(tx, spec, agent, script, key)
+        spec = _with_expected_protection(tx, spec, agent, target)
         spec = _with_checks(tx, spec, person, agent, key, now)
         if not spec.is_only_regression_check:
             spec = image.with_plan(tx, spec, agent, key, target.vmid, now)
@@ -229,9 +231,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return order, ""
 
     def protected_on(self, order: StoredOrder) -> set[str] | None:
-        """Return the storage for a new backup, if the order names one."""
+        """Return the storage for a new backup, if the order is expected to make one."""
         spec = order.request_as(PatchSpec)
-        return None if spec.protect == "none" or order.vmid is None else {spec.backup_storage} - {""}
+        if spec.protect == "none" or order.vmid is None:
+            return None
+        return set() if spec.expects_snapshot else {spec.backup_storage} - {""}
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
         """Store the holds that apply now. An order may have followed its guest to an agent that cannot do it."""
@@ -439,6 +443,12 @@ def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:
         cves=request.cves,
         **{name: getattr(request, name) for name in OPTIONS},
     )
+
+
+def _with_expected_protection(tx: Tx, spec: PatchSpec, agent: Agent, target: Target) -> PatchSpec:
+    if target.guest is None or not spec.backup_storage or spec.protect != "prefer-snapshot":
+        return spec
+    return replace(spec, expects_snapshot=forecast_protection.allows_snapshot(tx, agent, target.guest))
 
 
 def _with_checks(

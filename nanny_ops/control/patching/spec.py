@@ -60,6 +60,8 @@ class PatchSpec(PatchOptions):
     guesses_system: bool = False
     #: As in ``PatchTerms``.
     ignore_exclusion: bool = False
+    #: Whether the disks of its guest allow a snapshot, so that ``backup_storage`` is only a fallback.
+    expects_snapshot: bool = False
     #: The dry run that it follows.
     as_shown: str = ""
     dry_run_probes: bool = False

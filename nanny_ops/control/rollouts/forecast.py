@@ -1,20 +1,20 @@
-"""What a rollout is expected to do to each target, and when it is expected to end."""
+"""What a rollout is expected to do to each target."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from heapq import heappop, heappush
 from typing import Literal
 
 from nanny_ops.control.applications.status import Guest
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, own_machine
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
-from nanny_ops.control.patching import cve, estimate, hold, image, status_update, updater
+from nanny_ops.control.orders import capacity
+from nanny_ops.control.patching import backup_storage, cve, estimate, hold, image, status_update, updater
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
@@ -23,10 +23,10 @@ from nanny_ops.control.patching.store import hold_store, offered_store
 from nanny_ops.control.patching.store.hold_store import TaggedGuest
 from nanny_ops.control.rollouts import image_limit, updater_limit
 from nanny_ops.control.rollouts.store import rollout_plan_store
-from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
-from nanny_ops.control.windows.occurrence import Span
+from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
+from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, NOT_SAVED
@@ -117,6 +117,7 @@ class Planner:
             lacks=self._lacks(machine),
             images=images,
             applications=self._applications(machine, known, outlook),
+            storages=self._storages(machine, outlook),
             serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
             uses=[server.name for server in map(self.fleet.find, self.fleet.dependencies.servers(place)) if server],
         )
@@ -125,6 +126,21 @@ class Planner:
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
         ), planned
+
+    def _storages(self, machine: Candidate, outlook: Outlook) -> list[str]:
+        policy = self._terms.policy
+        if policy.protect == "none" or machine.guest is None or machine.agent is None:
+            return []
+        guest = proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
+        if guest is None:
+            return []
+        names = capacity.disk_storages(guest.body)
+        if outlook.protection == "backup" and policy.backup_storage == ANY_STORAGE:
+            names.add(backup_storage.of_guest(self._tx, machine.agent, guest))
+        elif outlook.protection == "backup":
+            names.add(policy.backup_storage)
+        local = {name for name, storage in backup_storage.on_node(self._tx, guest).items() if not storage.shared}
+        return sorted(f"{guest.node}/{name}" if name in local else name for name in names if name)
 
     def _without_suspects(
         self, place: estimate.Place, packages: list[PlannedPackage]
@@ -313,50 +329,3 @@ def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackag
         if caution.code != NOT_SAVED or policy.saves_packages
         if caution.code == LEFT_FOR_NODE or (bare_name(caution.package) in names if caution.package else names)
     ]
-
-
-def estimate_end(
-    rings: Sequence[RingProgress], entries: Sequence[Entry], windows: Iterator[Span], now: datetime, *, serial: bool
-) -> datetime | None:
-    """Simulate the unfinished targets in the windows; None if they do not fit.
-
-    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other, and name servers
-    alone.
-    """
-    known: list[Span] = []
-    for number, ring in enumerate(rings):
-        slots = [now] * ring.concurrency
-        free: dict[str, datetime] = {}
-        todo = [entry for entry in entries if entry[0].ring == number and entry[0].state in {"pending", "running"}]
-        alone = [planned for _, planned in todo if serial and planned.serves_dns]
-        for target, planned in todo:
-            if serial and planned.serves_dns:
-                continue
-            shared = [*planned.services, *([target.scope] if planned.target == "host" else [])] if serial else []
-            length, slot = timedelta(seconds=planned.estimate_seconds), heappop(slots)
-            # A target that waits for its service leaves its slot to others, so it costs the slot only its own time.
-            slot_end = _fit(slot, length, known, windows)
-            end = _fit(max([slot, *(free.get(name, now) for name in shared)]), length, known, windows)
-            if end is None or slot_end is None:
-                return None
-            heappush(slots, slot_end)
-            free |= dict.fromkeys(shared, end)
-        now = max([*slots, *free.values()])
-        for planned in alone:
-            if (end := _fit(now, timedelta(seconds=planned.estimate_seconds), known, windows)) is None:
-                return None
-            now = end
-        now += timedelta(seconds=ring.bake_seconds if todo else 0)
-    return now
-
-
-def _fit(start: datetime, length: timedelta, known: list[Span], windows: Iterator[Span]) -> datetime | None:
-    """Return the earliest end of work inside one window; ``known`` keeps the windows that were read."""
-    for span in known:
-        if (end := max(start, span.start) + length) <= span.end:
-            return end
-    for span in windows:
-        known.append(span)
-        if (end := max(start, span.start) + length) <= span.end:
-            return end
-    return None

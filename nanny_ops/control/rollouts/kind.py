@@ -18,7 +18,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.rollouts import plan as rollout_plan
-from nanny_ops.control.rollouts import step
+from nanny_ops.control.rollouts import step, timing
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress
@@ -70,11 +70,21 @@ class Prepared:
 
 
 def preview(
-    tx: Tx, person: Person, request: RolloutRequest, now: datetime, start: datetime | None = None
+    tx: Tx,
+    person: Person,
+    request: RolloutRequest,
+    now: datetime,
+    start: datetime | None = None,
+    end: datetime | None = None,
 ) -> RolloutPlan:
-    """Return the plan of a request, for a later ``start`` if one is given. Raises as :func:`prepare`."""
+    """Return the plan of a request, for a window from ``start`` to ``end`` if given. Raises as :func:`prepare`."""
     prepared = prepare(tx, person, replace(request, plan_hash=""), now, start=start)
-    return rollout_plan.to_response(tx, prepared.progress, prepared.plan, now)
+    shown = rollout_plan.to_response(tx, prepared.progress, prepared.plan, now)
+    if request.careful:
+        end = prepared.progress.until
+    if end is None:
+        return shown
+    return replace(shown, time_warning=timing.warning(prepared.plan.workload(tx), end - (start or now)))
 
 
 def start(

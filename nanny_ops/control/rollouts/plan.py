@@ -13,20 +13,20 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders import capacity
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.orders.store.order_store import NEVER
 from nanny_ops.control.patching import cve, options
 from nanny_ops.control.patching import kind as patch_kind
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts import canary, rings_after_failure, version_forecast, window
+from nanny_ops.control.rollouts import canary, missed, rings_after_failure, version_forecast, window
 from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import ring as rollout_ring
-from nanny_ops.control.rollouts.forecast import Entry, Planner, estimate_end
+from nanny_ops.control.rollouts.forecast import Entry, Planner
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Progress, RingProgress
+from nanny_ops.control.rollouts.timing import Workload
 from nanny_ops.control.scripts import scripts
 from nanny_ops.control.windows import window_service
-from nanny_ops.control.windows.occurrence import Span
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import newer_fields
 from nanny_ops.protocol.patch_batch import Skipped
@@ -54,6 +54,12 @@ class Plan:
     rings: list[RingProgress]
     entries: list[Entry]
     skipped: list[Skipped]
+
+    def workload(self, tx: Tx) -> Workload:
+        """Return its targets under the present limits."""
+        return Workload(
+            self.rings, self.entries, capacity.stored_bounds(tx), serial=self.request.policy.mode == "apply"
+        )
 
     def digest(self) -> str:
         """Return the hash of everything that an approver agrees to."""
@@ -224,11 +230,13 @@ def _in_rings(
         rings = rings_after_failure.divide(request.rings, ordered, doubted, own, divide)
     else:
         rings = divide(request.rings, targets)
+    behind = missed.find(tx, team_id, request, now)
     entries: list[Entry] = []
-    for number, (_, members) in enumerate(rings):
-        for row, planned in (by_place[target.place] for target in members):
+    for number, (ring, members) in enumerate(rings):
+        in_turn = members if ring.name == rings_after_failure.NAME else missed.first(members, behind)
+        for row, planned in (by_place[target.place] for target in in_turn):
             row.ring, row.position = number, len(entries)
-            entries.append((row, planned))
+            entries.append((row, replace(planned, was_missed=True) if row.place in behind else planned))
     return [ring for ring, _ in rings], entries
 
 
@@ -271,7 +279,7 @@ def add_latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: dat
     """
     if request.approvers or request.plan_hash or progress.rings[-1].recheck is not None:
         return False
-    ring = max(_last_ordinary_ring(progress.rings), progress.ring)
+    ring = max(rings_after_failure.last_ordinary(progress.rings), progress.ring)
     late = _latecomers(tx, progress, request, now) if not progress.rings[ring].skipped else []
     if not late:
         return False
@@ -310,17 +318,10 @@ def _latecomers(tx: Tx, progress: Progress, request: RolloutRequest, now: dateti
     return _accepted(tx, progress.team_id, request, late, now)[0]
 
 
-def _last_ordinary_ring(rings: Sequence[RingProgress]) -> int:
-    """Return the number of the last ring before those of targets in doubt and of the control plane's own guest."""
-    special = (rings_after_failure.NAME, rollout_ring.OWN_RING)
-    return max((number for number, ring in enumerate(rings) if ring.name not in special), default=0)
-
-
 def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> RolloutPlan:
     """Return a plan as the API shows it."""
-    serial, start = plan.request.policy.mode == "apply", max(now, progress.bake_until or EPOCH)
-    continuous_end = estimate_end(plan.rings, plan.entries, iter([Span(now, NEVER)]), start, serial=serial)
-    end = estimate_end(plan.rings, plan.entries, window.upcoming(tx, progress, now, WINDOWS), start, serial=serial)
+    work, start = plan.workload(tx), max(now, progress.bake_until or EPOCH)
+    end = work.end(window.upcoming(tx, progress, now, WINDOWS), start)
     entries = plan.entries
     if progress.state not in FINAL_STATES:
         entries = version_forecast.with_warnings(tx, progress.team_id, plan.request, entries)
@@ -328,6 +329,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         PlannedRing(
             name=ring.name,
             concurrency=ring.concurrency,
+            widen=ring.widen,
             bake_seconds=ring.bake_seconds,
             error_budget=ring.error_budget,
             accept=ring.accept,
@@ -340,7 +342,7 @@ def to_response(tx: Tx, progress: Progress, plan: Plan, now: datetime) -> Rollou
         request=plan.request,
         rings=rings,
         skipped=plan.skipped,
-        estimate_seconds=int(((continuous_end or now) - now).total_seconds()),
+        estimate_seconds=int((start - now).total_seconds()) + work.seconds(),
         estimated_end=stamp(end) if end and progress.state not in FINAL_STATES else None,
         unmatched=[]
         if progress.state in FINAL_STATES

@@ -130,6 +130,7 @@ def to_progress(ring: Ring, size: int) -> RingProgress:
     return RingProgress(
         name=ring.name or ",".join(ring.tags + ring.names)[:64] or _unnamed(ring),
         concurrency=ring.concurrency,
+        widen=ring.widen,
         bake_seconds=ring.bake_seconds,
         error_budget=max(ring.max_failures, size * ring.max_failure_percent // 100),
         accept=list(ring.accept),

@@ -48,3 +48,8 @@ def divide(
         else:
             found.append((progress, late))
     return found
+
+
+def last_ordinary(rings: Sequence[RingProgress]) -> int:
+    """Return the number of the last ring before those of targets in doubt and of the control plane's own guest."""
+    return max((number for number, ring in enumerate(rings) if ring.name not in (NAME, OWN_RING)), default=0)

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability, Counting
 from nanny_ops.control.gate.patch_gate import PatchGate
-from nanny_ops.control.orders import lifecycle, watched
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec
@@ -27,6 +27,7 @@ from nanny_ops.control.rollouts import (
 )
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
+from nanny_ops.control.rollouts import room as ring_room
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.state import ACTIVE, Run, summary
@@ -249,10 +250,12 @@ def _work(run: Run, fleet: Availability, ready: Sequence[Target], running: int) 
 def _start_in_turn(
     run: Run, fleet: Availability, ready: Sequence[Target], running: int, current: Span, following: Span | None
 ) -> datetime:
-    room = _room(run, running) if ready else 0
+    room = ring_room.of(run, fleet)
     first_wait = ""
+    is_crowded = False
     for target, is_try in _in_turn(run, ready):
-        if running >= room and not is_try:
+        if not (is_try or room.admits(target)):
+            is_crowded = True
             continue
         latest = current.end - next_order.needs(run, target)
         if latest <= run.now:
@@ -264,11 +267,11 @@ def _start_in_turn(
             return run.now
         if target.state == "running":
             running += 1
-            if is_try:  # a try on a clone takes no place in the ring
-                room += 1
+            if not is_try:
+                room.take(target)
         elif target.state == "pending" and not first_wait:
             first_wait = f" {target.name} waits: {target.reason}"
-    if not (running or first_wait) and any(target.state == "pending" for target in ready):
+    if not (running or first_wait or is_crowded) and any(target.state == "pending" for target in ready):
         return _wait_for_window(run, following, busy=False)  # none of them fits the rest of this window
     ring = "" if run.request.by_hand else f"Ring {run.ring.name}: "
     run.enter("running", f"{ring}{summary(run.ring_counts())}.{'' if running else first_wait}")
@@ -287,21 +290,6 @@ def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
         return target.step == "patch", lock.is_waiting(target), is_try
 
     return sorted(((target, is_on_clone(run, target)) for target in ready), key=turn)
-
-
-def _room(run: Run, running: int) -> int:
-    """Return how many targets of the ring may have an open order now.
-
-    That is its concurrency, and one more for each try on a clone and for each patch that only watches its services.
-    """
-    limit = run.ring.concurrency
-    if not running or not (run.request.compares_services or run.request.continues):
-        return limit
-    targets = rollout_store.in_state(run.tx, run.progress, "running")
-    tries = sum(is_on_clone(run, target) for target in targets)
-    if not run.request.compares_services:
-        return limit + tries
-    return limit + tries + watched.excused(run.tx, [target.order_id for target in targets], limit)
 
 
 def _begin(run: Run) -> None:

@@ -60,6 +60,13 @@ def _when(shown: wire.Schedule, further: str = "") -> list[str]:
     return [f"{first} ({shown.time_zone}). Further runs begin on {further}." if further else f"{first}."]
 
 
+def _end(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> datetime | None:
+    if shown.starts_now:
+        current = occurrence.load(tx, schedule.window_id).current(now)
+        return current.end if current else None
+    return datetime.fromisoformat(shown.next.end) if shown.next else None
+
+
 def _further_runs(tx: Tx, schedule: Schedule, now: datetime) -> str:
     occurrences = occurrence.load(tx, schedule.window_id)
     later = islice(schedule_span.planned(schedule, occurrences, now), 1, 3)
@@ -74,7 +81,8 @@ def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tu
     start = max(now, datetime.fromisoformat(shown.next.start)) if shown.next and not shown.starts_now else now
     try:
         request = schedule_terms.to_rollout(schedule)
-        plan = rollout_kind.preview(tx, schedule_terms.operator(schedule), request, now, start)
+        end = _end(tx, schedule, shown, now)
+        plan = rollout_kind.preview(tx, schedule_terms.operator(schedule), request, now, start, end)
     except NannyError as error:
         lines = [f"Nothing would be patched today: {error.problem}"]
         return lines, lines

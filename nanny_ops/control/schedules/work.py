@@ -15,7 +15,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
-from nanny_ops.control.rollouts import failure_recording, lock
+from nanny_ops.control.rollouts import failure_recording, lock, rings_after_failure
 from nanny_ops.control.rollouts import kind as rollout_kind
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts import ring as rollout_ring
@@ -220,16 +220,39 @@ def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
 
 
 def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) -> bool:
-    """End a rollout that only waits for locked guests, so that the other targets do not lose this window to them.
+    """End a rollout that waits for locked guests or has run out of time, so that the others do not lose this window.
 
     One with approvals continues, since a new one would have to be approved while its window is open.
     """
     if earlier.kind != "rollout" or schedule.definition.approvers:
         return False
     run = RolloutRun.load(tx, earlier, now)
-    if run.ring is not run.progress.rings[-1] or not lock.are_all_that_is_left(run):
+    if run.is_last_ring and lock.are_all_that_is_left(run):
+        reason = "The next run of its schedule takes the guests that were locked."
+    elif schedule.definition.widens and _leaves_rest_to_next(run):
+        reason = "The next run of its schedule begins with the targets that did not fit into the window."
+    else:
         return False
-    return rollout_kind.abort(run, "The next run of its schedule takes the guests that were locked.").status not in OPEN
+    return rollout_kind.abort(run, reason).status not in OPEN
+
+
+def _leaves_rest_to_next(run: RolloutRun) -> bool:
+    """Return whether a new run can take the targets for which a rollout had no time.
+
+    It goes on itself if it is meant to take several windows, has a target in the midst of its steps, or has missed
+    one for the second time: a new run might never get to that target's ring.
+    """
+    progress = run.progress
+    if progress.state != "waiting" or run.order.status != Status.RUNNING or run.request.policy.mode != "apply":
+        return False
+    if progress.ring < rings_after_failure.last_ordinary(progress.rings):
+        return False
+    if any(ring.bake_seconds for ring in progress.rings):
+        return False
+    return not any(
+        row.state == "running" or (row.state == "pending" and (row.step != "patch" or planned.was_missed))
+        for row, planned in rollout_plan.load(run.tx, progress, run.request).entries
+    )
 
 
 def unfinished(tx: Tx, schedule: Schedule) -> StoredOrder | None:

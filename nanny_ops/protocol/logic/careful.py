@@ -7,9 +7,11 @@ only a part of them, to requests whose terms are released or whose user is watch
 
 from collections.abc import Mapping, Sequence
 from copy import deepcopy
+from dataclasses import asdict
 from typing import Any
 
 from nanny_ops.protocol.patch_order import DECLARED
+from nanny_ops.protocol.rollout import Ring
 
 #: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
 ANY_STORAGE = "@auto"
@@ -138,7 +140,14 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     is_rollout = not given.get("offline") and given.get("maintenance") is None
     if not is_rollout or found["policy"]["mode"] != "apply":
         return found
-    return SCHEDULE | found | {"policy": SCHEDULE_POLICY | found["policy"]}
+    return SCHEDULE | found | {"policy": SCHEDULE_POLICY | found["policy"], "rings": _widening(found["rings"])}
+
+
+def _widening(rings: object) -> object:
+    """Let the rings widen that name no concurrency; they have not been validated yet."""
+    if not isinstance(rings, list):
+        return rings
+    return [{"widen": True} | ring if isinstance(ring, dict) and "concurrency" not in ring else ring for ring in rings]
 
 
 def rollout(given: Mapping[str, Any]) -> dict[str, Any]:
@@ -190,4 +199,6 @@ def completed(stored: Mapping[str, Any]) -> dict[str, Any]:
         own["backup_storage"] = own["backup_storage"] or ANY_STORAGE
     if options := {name: found.pop(name) for name in MAINTENANCE if name in found}:
         found["maintenance"] = stored["maintenance"] | options
+    if own["mode"] == "apply" and stored["rings"] == [asdict(Ring(**ring)) for ring in ROLLOUT["rings"]]:
+        found["rings"] = _widening(ROLLOUT["rings"])
     return dict(stored) | found | {"policy": own}

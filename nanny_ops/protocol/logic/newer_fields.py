@@ -36,7 +36,7 @@ _FIELDS: dict[Release, dict[str, Any]] = {
         "start": False,
     },
     (0, 6): {"accept_loss": False, "guest_ids": [], "max_rollbacks": 1},
-    (0, 7): {"remove_snapshots": False},
+    (0, 7): {"remove_snapshots": False, "widen": False},
 }
 
 
@@ -70,7 +70,9 @@ _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "sel
 #: A new schedule or rollout may get careful values for these if they are left out, so there a default is a choice.
 _CAREFUL = frozenset(careful.WORDS).intersection(DEFAULTS)
 #: A control plane without the first only shows a patch in another way; one without the others has fixed rules.
-_DISPENSABLE = frozenset({"by_hand", "remove_snapshots", "portainer_stacks", "auto_downgrade", "replace_packages"})
+_DISPENSABLE = frozenset(
+    {"by_hand", "remove_snapshots", "portainer_stacks", "auto_downgrade", "replace_packages", "widen"}
+)
 
 
 def added_after(release: Release) -> frozenset[str]:

@@ -11,7 +11,7 @@ from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import careful, way_back
 from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.patch_order import ANY_COUNT
-from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, RolloutPlan, RolloutRequest, RolloutTerms
+from nanny_ops.protocol.rollout import PlannedRing, PlannedTarget, Ring, RolloutPlan, RolloutRequest, RolloutTerms
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.updater import WHY_NOT_UPDATED
@@ -34,6 +34,7 @@ def describe(plan: RolloutPlan) -> list[str]:
     targets, policy = _targets(plan), plan.request.policy
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring(plan, ring) for ring in plan.rings if ring.targets]
+    lines += _timing(plan)
     if policy.mode == "apply":
         lines += [*_name_servers(targets), *_dependencies(targets)]
         lines += [*_protection(plan.request, targets), *_steps(plan.request, targets), *_after_failure(plan)]
@@ -47,6 +48,7 @@ def brief(plan: RolloutPlan) -> list[str]:
     targets, policy = _targets(plan), plan.request.policy
     lines = [careful.NO_PROTECTION] if careful.lacks_protection(policy.mode, policy.protect) else []
     lines += [_ring_targets(plan, ring) for ring in plan.rings if ring.targets]
+    lines += _timing(plan)
     if policy.mode == "apply":
         lines += [*_name_servers(targets), *_dependencies(targets)]
         lines += [*exceptions(plan), _reboots(plan.request, targets)]
@@ -94,6 +96,18 @@ def join(names: Iterable[str]) -> str:
     return " and ".join(filter(None, (", ".join(listed[:-1]), *listed[-1:])))
 
 
+def pace(ring: Ring | PlannedRing) -> str:
+    """Return how many targets of a ring are patched at a time."""
+    return f"{ring.concurrency} at a time and then more" if ring.widen else f"{ring.concurrency} at a time"
+
+
+def _timing(plan: RolloutPlan) -> Iterator[str]:
+    if names := join(target.name for target in _targets(plan) if target.was_missed and not target.doubt):
+        yield f"Missed by the last run, and so first in their ring: {names}."
+    if plan.time_warning:
+        yield plan.time_warning
+
+
 def _targets(plan: RolloutPlan) -> list[PlannedTarget]:
     return [target for ring in plan.rings for target in ring.targets]
 
@@ -136,7 +150,7 @@ def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
     why, size = _why_canary(plan, ring), len(ring.targets)
     done = "To patch" if plan.request.policy.mode == "apply" else "To check"
     place = "" if len(plan.rings) == 1 else " first" if ring is plan.rings[0] else " next"
-    how = ", as the canary" if why else f", {ring.concurrency} at a time" if size > ring.concurrency else ""
+    how = ", as the canary" if why else f", {pace(ring)}" if size > ring.concurrency else ""
     waits = plan.request.min_age_hours and plan.request.policy.mode == "apply"
     none = "no updates that are old enough" if waits else "no updates at present"
     sentences = []
@@ -150,6 +164,8 @@ def _ring_targets(plan: RolloutPlan, ring: PlannedRing) -> str:
 def _ring(plan: RolloutPlan, ring: PlannedRing) -> str:
     is_last, size, why = ring is plan.rings[-1], len(ring.targets), _why_canary(plan, ring)
     parts = [_ring_targets(plan, ring), why]
+    if ring.widen and size > ring.concurrency:
+        parts.append("Each success makes room for one more, up to the limits of node, storage and cluster.")
     if plan.request.versions == "tested" and plan.request.policy.mode == "apply" and ring is not plan.rings[0]:
         parts.append(_versions(ring.targets))
         is_canary_idle = not any(target.may_have_work for target in plan.rings[0].targets)

@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.logic.plan_words import pace
 from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.option import Line
 from nanny_ops.protocol.patch import PatchTerms
@@ -243,7 +244,7 @@ def _ring(ring: Ring) -> str:
         text = f"up to {ring.percent} % {text}".strip()
     else:
         text = f"those {text}" if text else "the rest"
-    details = [] if ring.canary else [f"{ring.concurrency} at a time"]
+    details = [] if ring.canary else [pace(ring)]
     budget = [str(ring.max_failures)] if ring.max_failures else []
     if ring.max_failure_percent:
         budget.append(f"{ring.max_failure_percent} %")

@@ -22,8 +22,8 @@ PANEL = "Rollout"
 #: Options of ``patch run`` that are about a single order or about that command's output.
 LEFT_OUT = frozenset({"agent", "preview", "as_shown", "expires_at", "watch", "wait", "quiet", "fail_on", "as_json"})
 RING = (
-    "canary, tag=TAG, name=PATTERN or N%, then any of concurrency=N, bake=30m, failures=N or N%, accept=OUTCOME, "
-    "label=TEXT"
+    "canary, tag=TAG, name=PATTERN or N%, then any of concurrency=N, widen, bake=30m, failures=N or N%, "
+    "accept=OUTCOME, label=TEXT"
 )
 LISTS = {"tag": "tags", "name": "names", "accept": "accept"}
 NUMBERS = {"%": "percent", "concurrency": "concurrency", "failures": "max_failures", "failures%": "max_failure_percent"}
@@ -158,8 +158,8 @@ def parse_ring(text: str) -> dict[str, Any]:
         number = re.fullmatch(r"([0-9]{1,9}) ?(%?)", value)
         if key in LISTS and value:
             lists.setdefault(LISTS[key], []).append(value)
-        elif (key, value) == ("", "canary"):
-            single.append(("canary", True))
+        elif not key and value in {"canary", "widen"}:
+            single.append((value, True))
         elif key == "label":
             single.append(("name", value))
         elif key == "bake":

@@ -34,6 +34,7 @@ from nanny_ops.cli.terminal.value_format import format_duration, join_first
 from nanny_ops.client import Client
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic.plan_words import pace
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, MAX_TARGETS, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
 from nanny_ops.protocol.verdict import DOWN
@@ -84,7 +85,7 @@ def show_plan(plan: RolloutPlan, *, as_json: bool) -> None:
     for ring in plan.rings:
         bake = f", bakes {format_duration(ring.bake_seconds)}" if ring.bake_seconds else ""
         accept = "".join(f", accepts {outcome}" for outcome in ring.accept)
-        title = f"Ring {printable(ring.name)}: {ring.concurrency} at a time, {ring.error_budget} may fail{accept}{bake}"
+        title = f"Ring {printable(ring.name)}: {pace(ring)}, {ring.error_budget} may fail{accept}{bake}"
         _section(title, [_planned(target) for target in ring.targets], PLANNED)
     _section("Packages", [{**asdict(item), "count": len(names)} for item, names in plan.packages().items()], PACKAGES)
     images = [

@@ -2,25 +2,17 @@
 
 from sqlalchemy import select
 
+from nanny_ops.control.db import setting_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.account import runtime_settings
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.orders.store.lease_store import same_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol.operation import OPEN
 
-#: The rows of the setting: as an admin has stored it, and as the configuration has it, which takes precedence.
-STORED_SWITCH, CONFIGURED_SWITCH = "snapshot_prune", "configured.snapshot_prune"
-
 
 def is_switched_off(tx: Tx) -> bool:
     """Return whether the automatic removal of snapshots is off."""
-
-    def read() -> bool:
-        values = {row.name: row.value for row in tx.connection.execute(select(runtime_settings))}
-        return bool(values.get(CONFIGURED_SWITCH, values.get(STORED_SWITCH)) == "off")
-
-    return tx.found((STORED_SWITCH,), read)
+    return setting_store.in_force(tx).get("snapshot_prune") == "off"
 
 
 def open_on(tx: Tx, scope: str, target: str) -> list[StoredOrder]:

@@ -1,13 +1,14 @@
-"""The pending packages of a team's targets, for plans."""
+"""The pending packages of a team's targets and their earlier turns, for plans."""
 
 from collections.abc import Collection
 from datetime import datetime
 from functools import cache, partial
 
-from sqlalchemy import ColumnElement, func, or_, select
+from sqlalchemy import ColumnElement, case, func, or_, select
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.db.tables.core import agents, packages
+from nanny_ops.control.db.tables.core import agents, operations, packages
+from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.package_store import LEFT_BY_MANAGER
@@ -52,6 +53,23 @@ def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, datetime]:
     query = select(packages.c.agent_id, packages.c.target, newest).where(_is_pending(team_id, scope))
     rows = tx.connection.execute(query.group_by(packages.c.agent_id, packages.c.target).order_by(newest))
     return {target_key(agent_id, target): at for agent_id, target, at in rows}
+
+
+def missed(tx: Tx, team_id: str, since: datetime) -> dict[tuple[str, str], datetime]:
+    """Return the targets that had no turn in the last run that was to patch them, each with the run of its last turn.
+
+    Only runs that began after ``since`` count, and none that is still at work.
+    """
+    targets, began = rollout_targets.c, operations.c.started_at
+    last_turn = func.max(case((targets.state.in_(("succeeded", "failed")), began)))
+    query = (
+        select(targets.scope, targets.target, func.max(began), last_turn)
+        .select_from(rollouts.join(operations).join(rollout_targets, targets.operation_id == operations.c.id))
+        .where(rollouts.c.team_id == team_id, rollouts.c.state.not_in(("running", "baking")), began >= since)
+        .where(operations.c.request["policy"]["mode"].as_string() == "apply")
+        .group_by(targets.scope, targets.target)
+    )
+    return {(scope, target): turn or since for scope, target, run, turn in tx.connection.execute(query) if turn != run}
 
 
 def _is_pending(team_id: str, scope: str) -> ColumnElement[bool]:

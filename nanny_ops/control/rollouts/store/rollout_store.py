@@ -47,6 +47,7 @@ class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
     searched: int = 0
     #: Failed targets that cost no budget: they work again, and the cause is held or was their own updater.
     excused: int = 0
+    widen: bool = False
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
     recheck: Literal["due", "placed"] | None = None
 
@@ -136,6 +137,9 @@ _SAVE_TARGET = update(rollout_targets).where(_IN_ROLLOUT, rollout_targets.c.posi
 _IN_STATE = TARGETS.where(
     _IN_ROLLOUT, rollout_targets.c.ring == bindparam("ring"), rollout_targets.c.state == bindparam("state")
 ).order_by(rollout_targets.c.position)
+_POSITIONS = select(rollout_targets.c.position).where(_IN_ROLLOUT)
+_SUCCEEDED = _POSITIONS.where(rollout_targets.c.state == "succeeded")
+_AWAITING_VERDICT = _POSITIONS.where(rollout_targets.c.state == "pending", rollout_targets.c.step != "patch")
 _COUNTS = (
     select(rollout_targets.c.state, rollout_targets.c.ring, func.count()).where(_IN_ROLLOUT).group_by("state", "ring")
 )
@@ -271,6 +275,16 @@ def in_state(tx: Tx, progress: Progress, state: TargetState) -> list[Target]:
     """Return the targets of the current ring that have a state, in order."""
     values = {"rollout": progress.operation_id, "ring": progress.ring, "state": state}
     return list(map(to_target, tx.connection.execute(_IN_STATE, values).all()))
+
+
+def succeeded(tx: Tx, rollout_id: str) -> set[int]:
+    """Return the positions of the targets that have succeeded."""
+    return set(tx.connection.execute(_SUCCEEDED, {"rollout": rollout_id}).scalars().all())
+
+
+def awaiting_verdict(tx: Tx, rollout_id: str) -> set[int]:
+    """Return the positions of the patched targets that wait for their reboot or their health check."""
+    return set(tx.connection.execute(_AWAITING_VERDICT, {"rollout": rollout_id}).scalars().all())
 
 
 def with_rounds(tx: Tx, progress: Progress) -> list[Target]:

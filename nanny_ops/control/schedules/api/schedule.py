@@ -35,6 +35,7 @@ from nanny_ops.control.windows.api import Key, Named, read_definition
 from nanny_ops.control.windows.occurrence import Occurrences
 from nanny_ops.errors import PasswordRequired, Unauthorized, ValidationFailed
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.rollout import Ring
 from nanny_ops.protocol.schedule import (
     Schedule,
     ScheduleCalendar,
@@ -297,10 +298,18 @@ def _with_stored(body: ScheduleDefinition, old: ScheduleRequest, sent: SentBody)
         names -= {field.name for field in fields(ScheduleRequest)}
     if body.careful and _becomes_careful(old, body):
         names -= careful.WORDS.keys()
+    if old.policy.mode == "apply" and old.rings and not old.widens:
+        body = replace(body, rings=_widened_as_sent(body.rings, sent))
     kept = sent.keep(body, old, names)
     if body.select != replace(old.select, guest_ids=[]):  # ids that the client cannot see would narrow its new choice
         return replace(kept, select=body.select)
     return kept
+
+
+def _widened_as_sent(rings: list[Ring], sent: SentBody) -> list[Ring]:
+    """Return rings without the ``widen`` that the careful defaults have added, which is for new schedules."""
+    given = sent.values.get("rings") or [{}] * len(rings)
+    return [ring if "widen" in one else replace(ring, widen=False) for ring, one in zip(rings, given, strict=True)]
 
 
 def _becomes_careful(old: ScheduleRequest, new: ScheduleRequest) -> bool:

@@ -18,7 +18,7 @@ from nanny_ops.protocol.text import duration
 RING_NUMBERS = ("percent", "concurrency", "max_failures", "max_failure_percent")
 _RULES = ("kinds", "tags", "names", "pools", "nodes", "agents", "guest_ids")
 _EXCEPTIONS = ("tags", "nodes", "agents", "guest_ids")
-_NO_RING = dict.fromkeys(("takes", "name", "tags", "names", "bake", *RING_NUMBERS), "")
+_NO_RING = dict.fromkeys(("takes", "name", "tags", "names", "bake", "widen", *RING_NUMBERS), "")
 
 
 def shown(base: ScheduleRequest, sent: FormData) -> dict[str, Any]:
@@ -82,7 +82,7 @@ def read(sent: FormData, base: ScheduleRequest) -> dict[str, Any]:
 
 
 def _ring_row(ring: Ring) -> dict[str, Any]:
-    return {name: getattr(ring, name) or "" for name in ("name", *RING_NUMBERS)} | {
+    return {name: getattr(ring, name) or "" for name in ("name", "widen", *RING_NUMBERS)} | {
         "takes": "canary" if ring.canary else "all",
         "tags": ", ".join(ring.tags),
         "names": ", ".join(ring.names),
@@ -97,7 +97,7 @@ def _rings(sent: FormData, base: ScheduleRequest) -> list[dict[str, Any]]:
         found.append(
             {name: row[name] for name in ("name", *RING_NUMBERS) if row.get(name)}
             | {name: _words(sent, f"{key}.{name}", getattr(old, name)) for name in ("tags", "names")}
-            | {"canary": row[""] == "canary", "accept": old.accept}
+            | {"canary": row[""] == "canary", "widen": "widen" in row, "accept": old.accept}
             | {"bake_seconds": seconds(row.get("bake") or "0", "m", f"{key}.bake")}
         )
     return found

@@ -117,6 +117,12 @@ options:
       concurrency:
         description: Targets at a time.
         type: int
+      widen:
+        description:
+          - Take one more target at a time for each that succeeds, up to the limits of node, storage and cluster.
+          - A new careful schedule or a careful rollout does that in each ring without O(rings[].concurrency).
+        type: bool
+        version_added: 0.7.0
       bake_seconds:
         description: The time to wait before the next ring.
         type: int

@@ -19,6 +19,7 @@ SELECTION = {
 RING = {
     "name": {"type": "str"},
     "canary": {"type": "bool"},
+    "widen": {"type": "bool"},
     **dict.fromkeys(("names", "tags", "accept"), WORDS),
     **dict.fromkeys(("percent", "concurrency", "bake_seconds", "max_failures", "max_failure_percent"), NUMBER),
 }

@@ -1,0 +1,3 @@
+---
+minor_changes:
+  - rollout, schedule - new option ``widen`` of a ring; new careful schedules have it unless the ring has a ``concurrency``.
