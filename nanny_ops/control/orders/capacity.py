@@ -5,9 +5,10 @@ so that none starves; those whose own target is busy, or whose node is paused, d
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from itertools import chain, islice
 from typing import Any
 
 from nanny_ops.control.db import setting_store
@@ -79,8 +80,12 @@ def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_sinc
     on_node = [order for order in running if order.agent_id == asking.agent_id]
     if reason := breaker.wait_reason(tx, asking, bounds.rest, bool(on_node), now):
         return Wait(reason, MAX_DELAY, "rest")
-    queued = capacity_store.list_queued(tx, scope, asking.kind, at, queued_since)
-    older = _older(tx, asking, holding, queued, bounds, now)
+    far_back = bounds.cluster + (MAX_DELAY - BASE_DELAY) // DELAY_PER_ORDER
+    with capacity_store.queue(tx, scope, asking.kind, at, queued_since) as queued:
+        older = list(islice(_older(tx, asking, holding, queued, bounds, now), far_back))
+    if len(older) == far_back:
+        reason = f"At least {far_back} patches that wait in this cluster came earlier."
+        return Wait(reason, MAX_DELAY, "cluster" if len(on_node) < bounds.node else "node")
     return (
         _full(
             tx,
@@ -100,10 +105,11 @@ def next_waiting(tx: Tx, ended: StoredOrder, now: datetime, queued_since: dateti
     if not find(ended.kind).limited:
         return []
     scope, at = capacity_store.scope_of(tx, ended.agent_id), now
-    if not (queued := capacity_store.list_queued(tx, scope, ended.kind, at, queued_since)):
-        return []
-    taken = {_place(order) for order in capacity_store.running(tx, scope, ended.kind, at)}
-    return [order for order in queued if _place(order) not in taken][:NEXT]
+    with capacity_store.queue(tx, scope, ended.kind, at, queued_since) as queued:
+        if (first := next(queued, None)) is None:
+            return []
+        taken = {_place(order) for order in capacity_store.running(tx, scope, ended.kind, at)}
+        return list(islice((order for order in chain([first], queued) if _place(order) not in taken), NEXT))
 
 
 def disk_storages(body: Mapping[str, Any]) -> set[str]:
@@ -115,22 +121,23 @@ def _older(
     tx: Tx,
     asking: StoredOrder,
     running: Sequence[StoredOrder],
-    queued: Sequence[StoredOrder],
+    queued: Iterable[StoredOrder],
     bounds: Bounds,
     now: datetime,
-) -> list[StoredOrder]:
-    """Return the older waiting orders that could start."""
+) -> Iterator[StoredOrder]:
+    """Yield the older waiting orders that could start."""
     taken = {_place(order) for order in running}
-    found, resting = [], {}
+    resting = {}
     for order in queued:
-        if _age(order) >= _age(asking) or order.id == asking.id or _place(order) in taken:
+        if order.id == asking.id or order.created_at > asking.created_at:
+            return
+        if _age(order) >= _age(asking) or _place(order) in taken:
             continue
         if order.placed_with and order.agent_id not in resting:
             resting[order.agent_id] = bool(breaker.wait_reason(tx, order, bounds.rest, True, now))
         if not (order.placed_with and resting[order.agent_id]):
-            found.append(order)
+            yield order
             taken.add(_place(order))
-    return found
 
 
 def _full(

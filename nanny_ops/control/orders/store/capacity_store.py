@@ -1,5 +1,7 @@
 """Running and waiting orders of one cluster, or of one standalone host."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import datetime
 
 from sqlalchemy import bindparam, func
@@ -32,7 +34,11 @@ def running(tx: Tx, scope: str, kind: str, now: datetime) -> list[StoredOrder]:
     ]
 
 
-def list_queued(tx: Tx, scope: str, kind: str, now: datetime, queued_since: datetime) -> list[StoredOrder]:
-    """Return the orders of a kind that have asked to start since an instant and must wait, the oldest first."""
-    rows = tx.connection.execute(_QUEUED, {"scope": scope, "kind": kind, "now": now, "since": queued_since})
-    return [StoredOrder(**row._mapping) for row in rows]
+@contextmanager
+def queue(tx: Tx, scope: str, kind: str, now: datetime, queued_since: datetime) -> Iterator[Iterator[StoredOrder]]:
+    """Yield the orders of a kind that have asked to start since an instant and must wait, the oldest first.
+
+    Each is decoded when it is taken: hundreds may wait, and each of them asks again and again.
+    """
+    with tx.connection.execute(_QUEUED, {"scope": scope, "kind": kind, "now": now, "since": queued_since}) as rows:
+        yield (StoredOrder(**row._mapping) for row in rows)

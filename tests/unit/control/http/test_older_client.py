@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.option import Release
 from nanny_ops.protocol.schedule import ScheduleRequest
 from tests.support import request_fields
@@ -67,3 +68,14 @@ def test_any_client_resets_a_field_by_sending_its_default(fleet: TestClient) -> 
 def test_new_rings_get_nothing_of_the_stored_ones(fleet: TestClient, stored: dict[str, Any]) -> None:
     sent = as_read_by((0, 2), stored) | {"rings": [{"tags": ["web"]}, {"name": "rest"}]}
     assert [ring["canary"] for ring in fleet.put(PATH, json=sent).json()["rings"]] == [False, False]
+
+
+def test_careful_defaults_that_are_sent_again_keep_the_width_of_stored_rings(
+    fleet: TestClient, stored: dict[str, Any]
+) -> None:
+    assert fleet.put(PATH, json=PLAIN).json()["rings"] == stored["rings"]
+    narrow = [ring | {"widen": False} for ring in stored["rings"]]
+    assert narrow != stored["rings"]
+    fleet.put(PATH, json=stored | {"rings": narrow}).raise_for_status()
+    assert fleet.put(PATH, json=PLAIN).json()["rings"] == narrow
+    assert fleet.put(PATH, json=careful.completed(stored | {"rings": narrow})).json()["rings"] == stored["rings"]

@@ -116,6 +116,15 @@ def test_protected_patches_are_limited_per_storage(plane: Plane) -> None:
     assert isinstance(ask(plane, placed[3], bounds=wide), AckAnswer)
 
 
+def test_an_order_far_back_counts_only_the_head_of_the_queue(plane: Plane, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nanny_ops.control.orders.capacity.DELAY_PER_ORDER", MAX_DELAY)  # so that few are far back
+    placed = [plane.place(target=f"lxc:{vmid}") for vmid in range(1, 8)]
+    placed.sort(key=lambda one: (plane.row(one).created_at, one))
+    last = [ask(plane, one) for one in placed][-1]
+    assert isinstance(last, Later)
+    assert last.message == "At least 3 patches that wait in this cluster came earlier."
+
+
 def _storage(name: str, *, shared: bool) -> Storage:
     return Storage(
         name,
