@@ -59,17 +59,29 @@ def get(tx: Tx, key: str) -> PackageSet | None:
     row = tx.connection.execute(select(package_sets).where(package_sets.c.id == key)).first()
     if row is None:
         return None
-    packages = map(InstalledPackage.from_row, zlib.decompress(row.body).decode().split("\n")[1:])
-    return PackageSet(row.id, row.system, row.release, row.architecture, row.manager, tuple(packages))
+    return PackageSet(row.id, row.system, row.release, row.architecture, row.manager, _unpack(row.body))
+
+
+def packages_of(tx: Tx, keys: Collection[str]) -> dict[str, tuple[InstalledPackage, ...]]:
+    """Return the packages of some sets."""
+    return {key: _unpack(body) for key, body in _bodies(tx, keys)}
 
 
 def containing(tx: Tx, keys: Collection[str], text: str) -> Iterator[tuple[str, list[str]]]:
     """Yield each of some sets with those of its rows that contain a text, without decoding the others."""
-    ordered, wanted = sorted(keys), text.encode()
+    for key, body in _bodies(tx, keys):
+        yield key, list(_rows_with(zlib.decompress(body) + b"\n", text.encode()))
+
+
+def _unpack(body: bytes) -> tuple[InstalledPackage, ...]:
+    return tuple(map(InstalledPackage.from_row, zlib.decompress(body).decode().split("\n")[1:]))
+
+
+def _bodies(tx: Tx, keys: Collection[str]) -> Iterator[tuple[str, bytes]]:
+    ordered = sorted(keys)
     for start in range(0, len(ordered), CHUNK):
         chosen = package_sets.c.id.in_(ordered[start : start + CHUNK])
-        for key, body in tx.connection.execute(select(package_sets.c.id, package_sets.c.body).where(chosen)):
-            yield key, list(_rows_with(zlib.decompress(body) + b"\n", wanted))
+        yield from tx.connection.execute(select(package_sets.c.id, package_sets.c.body).where(chosen)).tuples()
 
 
 def _rows_with(rows: bytes, wanted: bytes) -> Iterator[str]:
