@@ -9,7 +9,7 @@ can_rate=true
 # Write $work/versions, a line for each version that is newer than the installed one: name, installed version, version,
 # security, and "candidate" for the one that apt chooses or "pinned" for the newest one that only the administrator's
 # preferences keep away. Suites that have a lower priority as a whole, such as backports, offer no updates; the
-# security suite of this release always does.
+# security suite of this release always does. The last field is "outranked" if the candidate has a higher priority.
 read_versions() {
     # shellcheck disable=SC2046 # names hold no blanks
     { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors" ||
@@ -27,7 +27,8 @@ read_versions() {
             for (i = installed - 1; i > 0; i--) {
                 fixed = fixed || fix[i]
                 flag = fixed ? "true" : classified == "true" && official[i] ? "false" : ""
-                print name, version[installed], version[i], flag, (i == kept ? "pinned" : i == chosen ? "candidate" : "")
+                print name, version[installed], version[i], flag, (i == kept ? "pinned" : i == chosen ? "candidate" : ""),
+                    (priority[i] < priority[chosen] ? "outranked" : "")
             }
             n = installed = chosen = 0
         }
@@ -39,6 +40,7 @@ read_versions() {
         $1 == "Candidate:" { candidate = $2; next }
         /^( \*\*\*|    ) [^ ]/ {
             version[++n] = ($1 == "***" ? $2 : $1) ""; fix[n] = own_fix[n] = official[n] = weight[n] = 0
+            priority[n] = ($1 == "***" ? $3 : $2) + 0
             if ($1 == "***") installed = n
             if (version[n] == candidate "" && (!chosen || $1 == "***")) chosen = n
             next

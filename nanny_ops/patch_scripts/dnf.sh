@@ -206,8 +206,9 @@ plan_chosen() { # writes the arguments for the upgrade to $work/named
 }
 # Without one version dnf takes the next older one, which may be the tested one.
 replan() {
-    exclusions="$unlimited $(awk -F '\t' "$awk_bare"'{ sub(/^[0-9]+:/, "", $3)
-        print "--exclude=" bare($1) ($4 == "tested_gone" ? "-" $3 : "") }' "$work/withheld")"
+    exclusions="$unlimited $(awk -F '\t' "$awk_bare"'FILENAME == ARGV[1] { sub(/=.*/, ""); listed[$0] = 1; next }
+        { sub(/^[0-9]+:/, "", $3); is_due = (bare($1) in listed) && $4 != "newer_than_tested"
+          print "--exclude=" bare($1) (is_due ? "-" $3 : "") }' "$work/tested" "$work/withheld")"
     plan "$work/all" $verb
     plan_chosen
 }

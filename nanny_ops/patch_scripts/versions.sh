@@ -4,7 +4,7 @@
 # nanny-ops: versions
 #
 # A script provides replan, which plans again without the versions in $work/withheld: name, installed version, version,
-# why, security. The reasons are "tested_gone" (the listed version is not offered), "untested" (no canary has the
+# why, security. The reasons are "tested_gone" (the listed version is not offered), "untested" (no canary speaks for the
 # package) and "newer_than_tested".
 can_limit=true
 
@@ -25,8 +25,9 @@ unlisted() { # plan, installed packages
         FILENAME == ARGV[3] { untested[$0] = 1; next }
         $3 == "" || (bare($1) "=" $3) in tested { next }
         { why = "newer_than_tested" }
-        !($1 in has) || bare($1) in untested || "*" in untested { why = "untested" }
+        !($1 in has) || "*" in untested { why = "untested" }
         bare($1) in due { why = "tested_gone" }
+        bare($1) in untested { why = "untested" }
         { print $1, $2, $3, why, $5 }' "$2" "$work/tested" "$work/untested" "$1"
 }
 

@@ -94,7 +94,7 @@ class RolloutTerms:
     reboot_timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = 900
     #: With ``tested``, later rings install the versions that the first ring has, for each release and architecture.
     versions: Versions = "newest"
-    #: The rules for a tested version that is not offered any more, and for a package that no canary has.
+    #: The rules for a tested version that is not offered any more, and for an update that no canary got.
     if_gone: UntestedRule = "skip"
     if_untested: UntestedRule = "install"
     #: Hours since a check first saw a version until it is installed; fixes of exploited vulnerabilities do not wait.

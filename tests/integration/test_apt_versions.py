@@ -70,6 +70,18 @@ def test_only_the_tested_versions_are_installed(root: Root) -> None:
     }
 
 
+def test_a_tested_version_replaces_an_untested_one_unless_a_pin_ranks_it_lower(root: Root) -> None:
+    names = ("older", "newer", "free")
+    install(root, *(Deb(name, "1") for name in names))
+    offer(root, main=[Deb(name, version) for name in names for version in "23"], security=[Deb("other", "1")])
+    pin = r"Package: %s\nPin: version %s\nPin-Priority: 900\n\n"
+    root.run(f"printf '{pin}' older 2 newer 3 >/etc/apt/preferences.d/series")
+    code, _, left = patch(root, "--versions=older=3,newer=2,free=2", "--untested=newer,free")
+    assert code == 0
+    assert [root.version(name) for name in names] == ["1", "1", "2"]
+    assert [left[name][1] for name in names] == ["tested_gone", "untested", "newer_than_tested"]
+
+
 def test_if_gone_and_if_untested_halt_or_install(root: Root) -> None:
     limit = lay_out(root)
     code, names, notes = root.patch(*limit, "--if-gone=halt", "--if-untested=halt")

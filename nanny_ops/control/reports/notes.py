@@ -37,7 +37,7 @@ SENTENCES = {
     "to_restart": "Restart required: {names}.",
     "changed": "Also noticed: {names}.",
     "untested_installed": "Installed though no canary had that version: {names}.",
-    "tested_gone": "Left, since the tested version has gone: {names}.",
+    "tested_gone": "Left, since the tested version is not offered: {names}.",
     "untested_left": "Left, since no canary had that version: {names}.",
     "unrehearsed_left": "Left, since its clone did not get that version: {names}.",
     "too_new": "Left until the minimum age is reached: {names}.",

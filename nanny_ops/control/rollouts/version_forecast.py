@@ -19,14 +19,12 @@ IF_UNTESTED = {
     "skip": "Such updates are left.",
     "halt": "The rollout halts there.",
 }
-IF_GONE = {"install": "the newest is installed", "skip": "the update is left", "halt": "the rollout halts"}
 
 
 @dataclass
 class _Canaries:
-    """The canaries of one platform: the names of their packages, and the versions that they get."""
+    """The canaries of one platform: the versions that they have or get, by name."""
 
-    names: set[str] = field(default_factory=set)
     versions: dict[str, set[str]] = field(default_factory=dict)
     is_idle: bool = True
 
@@ -56,12 +54,12 @@ def _canaries(tx: Tx, entries: Sequence[Entry], found: Mapping[int, Installed | 
         item = found[row.position]
         own = canaries.setdefault(rollout_tested.platform_of(item), _Canaries())
         own.is_idle &= planned.packages == [] and not planned.has_updates
+        versions = {(bare_name(package.name), package.version) for package in planned.packages or ()}
         if item and item.set_id not in read:
             read.add(item.set_id)
-            own.names.update(package.name for package in rollout_tested.packages_of(tx, item.set_id))
-        for package in planned.packages or ():
-            own.names.add(bare_name(package.name))
-            own.versions.setdefault(package.name, set()).add(package.version)
+            versions |= {(package.name, package.version) for package in rollout_tested.packages_of(tx, item.set_id)}
+        for name, version in versions:
+            own.versions.setdefault(name, set()).add(version)
     return canaries
 
 
@@ -75,8 +73,10 @@ def _warnings(
     elif own.is_idle:
         yield f"The canary for {platform} has nothing to install; if that stays so, the next target takes its place."
     else:
-        if untested := [item.name for item in packages if bare_name(item.name) not in own.names]:
-            yield f"No canary has {join_names(untested)}. {IF_UNTESTED[terms.if_untested]}"
-        if other := [item.name for item in packages if item.version not in own.versions.get(item.name, {item.version})]:
-            gone = f"If the canary's has gone, {IF_GONE[terms.if_gone]}."
-            yield f"Its last check found another version of {join_names(other)} than that of the canary. {gone}"
+        untested = [item.name for item in packages if item.version not in own.versions.get(bare_name(item.name), ())]
+        if missing := [name for name in untested if bare_name(name) not in own.versions]:
+            yield f"No canary has {join_names(missing)}."
+        if other := [name for name in untested if bare_name(name) in own.versions]:
+            yield f"By the last checks, no canary gets the same version of {join_names(other)}."
+        if untested:
+            yield IF_UNTESTED[terms.if_untested]

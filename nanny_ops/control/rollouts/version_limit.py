@@ -18,15 +18,17 @@ from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
+from nanny_ops.control.patching.store.package_store import Package
 from nanny_ops.control.rollouts import after_failure, image_limit, updater_limit
 from nanny_ops.control.rollouts import tested as rollout_tested
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.tested_store import Proof
-from nanny_ops.control.rollouts.tested import Tested
+from nanny_ops.control.rollouts.tested import Offer, Tested
 from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.agents.feature import VERSIONS
+from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT, restored
@@ -65,10 +67,14 @@ def _limit(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> 
     found = _installed(run, target)
     if found is None and not was_checked(run, target) and (request.min_age_hours or _tested(run)):
         return after_failure.as_check(child), True
-    pending = {row.name for row in package_store.pending_of(run.tx, child.agent_id, child.target)}
-    limit = _of_canaries(run, found, pending) if follows else VersionLimit(untested=["*"], if_untested="install")
+    pending = package_store.pending_of(run.tx, child.agent_id, child.target)
+    limit = (
+        _of_canaries(run, target, found, pending) if follows else VersionLimit(untested=["*"], if_untested="install")
+    )
+    if limit is None:
+        return after_failure.as_check(child), True
     if request.min_age_hours:
-        limit = _old_enough(run, target, limit, pending)
+        limit = _old_enough(run, target, limit, {row.name for row in pending})
     limit = after_failure.without_suspects(run, target, limit)
     spec = replace(
         child.request_as(PatchSpec), limit=limit, min_age_hours=request.min_age_hours, follows_canary=follows
@@ -126,16 +132,28 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
     images = image_limit.proved(restored(report)) or None
     if found is None or not report.get("installed") or (target.ring and not report.get("untested")):
         if images:
-            tested_store.put(run.tx, target, Proof("", "", [], [], images, is_canary=not target.ring))
+            tested_store.put(
+                run.tx, target, Proof("", "", [], [], images, child.created_at, {}, [], is_canary=not target.ring)
+            )
         return
-    held = [bare_name(item["name"]) for item in report["left"] if item["version"] and item["why"] not in LEFT_BY_ALL]
+    left = [replace(item, name=bare_name(item.name)) for item in restored(report).left if item.version]
+    held = {item.name for item in left if item.why not in LEFT_BY_ALL}
     if run.request.tries_on_guest and not target.ring:
         # One of these is guilty, and no hold keeps it from the others. So the old versions count as the tested ones.
         pool = failure_history.at(run.tx, target.place).search.pool
-        held = list(set(held) - {bare_name(name) for name, _ in pool})
-    added = [bare_name(item.name) for item in patch_store.changes_of(run.tx, child.id) if item.action == "install"]
+        held -= {bare_name(name) for name, _ in pool}
+    changes, limit = patch_store.changes_of(run.tx, child.id), child.request_as(PatchSpec).limit or VersionLimit()
+    own = {item.name for item in left if item.why == "pinned"} | (set(limit.untested) - held)
     proof = Proof(
-        rollout_tested.platform_of(found), found.set_id, sorted(held), added, images, is_canary=not target.ring
+        platform=rollout_tested.platform_of(found),
+        set_id=found.set_id,
+        held=sorted(held),
+        added=[bare_name(item.name) for item in changes if item.action == "install"],
+        images=images,
+        ordered_at=child.created_at,
+        deferred={item.name: item.version for item in left if item.name not in held},
+        own=sorted(own & {bare_name(item.name) for item in changes}),
+        is_canary=not target.ring,
     )
     tested_store.put(run.tx, target, proof)
 
@@ -167,17 +185,43 @@ def _tested(run: Run) -> dict[str, Tested]:
     return run.tested
 
 
-def _of_canaries(run: Run, found: Installed | None, pending: set[str]) -> VersionLimit:
-    """Return the limit of a later ring; it names only what differs from the canaries, to keep the order small."""
+def _of_canaries(run: Run, target: Target, found: Installed | None, pending: Sequence[Package]) -> VersionLimit | None:
+    """Return the limit of a later ring; it names only what differs from the canaries, to keep the order small.
+
+    None means that a check has to show whether the target is offered other versions, or its last check is outdated.
+    """
     limit = VersionLimit(untested=["*"], if_gone=run.request.if_gone, if_untested=run.request.if_untested)
     if found is None or (tested := _tested(run).get(rollout_tested.platform_of(found))) is None:
         return limit
     packages = rollout_tested.packages_of(run.tx, found.set_id)
-    return replace(
-        limit,
-        versions=sorted(set(tested.lacking(packages, map(bare_name, pending)))),
-        untested=sorted({package.name for package in packages if not tested.of(package)}),
-    )
+    chosen = {bare_name(row.name): row for row in pending if row.left_because != "pinned"}
+    offers = _offers(run, target, list(chosen.values()))
+    if offers is None and not tested.agrees_with(packages, {name: row.candidate for name, row in chosen.items()}):
+        return None
+    new = {*chosen, *tested.added} - {package.name for package in packages}
+    versions: set[str] = set()
+    untested = {package.name for package in packages if not tested.has(package)}
+    for package in filter(tested.has, [*packages, *(InstalledPackage(name, "") for name in new)]):
+        offer = offers.get(package.name) if offers else None
+        if offer and not tested.speaks_for(package, offer):
+            untested.add(package.name)
+            if limit.if_untested == "install":  # under the other rules, a tested version is better than none
+                continue
+        versions.update(f"{package.name}={version}" for version in tested.upgrades(package, offer))
+    return replace(limit, versions=sorted(versions), untested=sorted(untested))
+
+
+def _offers(run: Run, target: Target, pending: Sequence[Package]) -> dict[str, Offer] | None:
+    """Return by name what the check before a patch, or an earlier try, has found; None if there was neither."""
+    check = _check(run, target)
+    if check is None and not target.orders.rounds:
+        return None
+    fresh = [row for row in pending if row.seen_at >= (check or run.order).created_at]  # the check may have failed
+    seen = offered_store.first_seen(run.tx, target.team_id, {row.name for row in fresh})
+    return {
+        bare_name(row.name): Offer(row.installed, row.candidate, seen[row.name].get(row.candidate, row.seen_at))
+        for row in fresh
+    }
 
 
 def _old_enough(run: Run, target: Target, limit: VersionLimit, pending: set[str]) -> VersionLimit:

@@ -69,7 +69,7 @@ class Terms(patch_run.RawOptions):
         str, choice(get_args(UntestedRule), "If a tested version is not offered any more", rich_help_panel=PANEL)
     ] = "skip"
     if_untested: Annotated[
-        str, choice(get_args(UntestedRule), "If a target needs a package that no canary has", rich_help_panel=PANEL)
+        str, choice(get_args(UntestedRule), "If a target needs an update that no canary got", rich_help_panel=PANEL)
     ] = "install"
     min_age: Annotated[
         int, duration("Time since a check first saw a version.", unit="h", high=90 * 24, rich_help_panel=PANEL)

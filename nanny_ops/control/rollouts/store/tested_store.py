@@ -1,5 +1,6 @@
 """What the targets of unfinished rollouts had after their patches."""
 
+from datetime import datetime
 from typing import NamedTuple
 
 from sqlalchemy import delete, insert, select
@@ -20,6 +21,12 @@ class Proof(NamedTuple):
     added: list[str]
     #: The digests of its container images, by name; None for an order without ``update_images``.
     images: dict[str, str] | None
+    #: When its patch was ordered.
+    ordered_at: datetime
+    #: The versions that it was offered, and has left by a rule for all targets; by name. None before 0.7.0.
+    deferred: dict[str, str] | None
+    #: Packages that it has upgraded in a series of its own: under a pin, or as untested ones. None before 0.7.0.
+    own: list[str] | None
     is_canary: bool
 
 

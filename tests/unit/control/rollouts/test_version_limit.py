@@ -123,7 +123,7 @@ def test_version_limit_lists_differences_from_the_canary_except_its_holds(site: 
     site.sim.run()
     expected = {"versions": ["tls=2", "web=5"], "untested": ["sql"], "if_gone": "halt", "if_untested": "skip"}
     assert site.limit("db") == expected
-    assert site.sim.targets(key)["db"].reason == "Left (no canary has the package): sql."
+    assert site.sim.targets(key)["db"].reason == "Left (no canary got that version): sql."
 
 
 @pytest.mark.safeguard
@@ -241,7 +241,7 @@ def test_the_morning_report_names_what_was_untested_or_not_restarted() -> None:
     assert notes.sentences(notes.of(report, rebooted=False, rechecked=None)) == [
         "Restart required: docker.service (never restarted by an order).",
         "Installed though no canary had that version: sql.",
-        "Left, since the tested version has gone: tls.",
+        "Left, since the tested version is not offered: tls.",
         "Left, since no canary had that version: a, b.",
         "Left until the minimum age is reached: c.",
     ]
