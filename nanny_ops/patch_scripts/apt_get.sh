@@ -4,7 +4,8 @@
 # An excluded package is pinned to its installed version, so that no dependency can upgrade it either. The pin has the
 # highest priority and comes first, because an administrator may have pinned the package to a newer version. Its other
 # versions get a negative priority, which also keeps away a package that is not installed yet. A barred version is only
-# removed as a candidate: another available version is used instead. So are all untested versions of a withheld package.
+# removed as a candidate: another available version is used instead. So are all untested versions of a withheld package,
+# and the tested ones that the administrator's preferences rank lower: apt would fall back on them, against a pin.
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
     [ ! -f "$work/waiting" ] || cat "$work/waiting" >>"$work/pinned"
@@ -21,7 +22,8 @@ own_pins() {
     awk -F '\t' '{ printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $2 }' "$work/barred"
     awk -F '\t' "$awk_bare"'function bar() { printf "\nPackage: %s\nPin: version %s\nPin-Priority: -1\n", $1, $3 }
         FILENAME == ARGV[1] { tested[$0] = 1; next } FILENAME == ARGV[2] { withheld[$1] = 1; bar(); next }
-        ($1 in withheld) && !((bare($1) "=" $3) in tested) { bar() }' "$work/tested" "$work/withheld" "$work/versions"
+        ($1 in withheld) && ($6 == "outranked" || !((bare($1) "=" $3) in tested)) { bar() }
+    ' "$work/tested" "$work/withheld" "$work/versions"
 }
 
 # This file keeps a version that was taken back from the target's own updates. For a patch the control plane holds that

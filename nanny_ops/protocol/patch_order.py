@@ -72,7 +72,7 @@ class VersionLimit:
 
     #: Entries ``name=version``.
     versions: list[str] = field(default_factory=list)
-    #: Installed packages that no canary has; ``*`` stands for all that ``versions`` lacks.
+    #: Packages for which no canary speaks; ``*`` stands for all that ``versions`` lacks.
     untested: list[str] = field(default_factory=list)
     #: For a listed version that is not offered any more, and for untested packages, including new ones.
     if_gone: UntestedRule = "skip"

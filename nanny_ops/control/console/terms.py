@@ -67,7 +67,7 @@ _UPDATES = {"security": "with security updates", "any": "with updates", "unknown
 #: Settings whose own name is no good label.
 _SETTINGS = {
     "if gone": "If a tested version has gone",
-    "if untested": "If no canary has a package",
+    "if untested": "If no canary got an update",
     "accept outside data": "Also with data outside the snapshot",
     "include held": "Installed although held",
     "rehearse": "Tried on a clone first",

@@ -170,7 +170,9 @@ class Notification(Original):
         if row is None:
             return None
         new = notification_store.Target(key, row.team_id, row.name, row.type, row.address, row.sealed, row.rules)
-        new = replace(new, events=row.events, enabled=row.enabled, created_at=row.created_at)
+        new = replace(
+            new, events=row.events, enabled=row.enabled, created_at=row.created_at, awaits_report=row.awaits_report
+        )
         return cls(key, row.team_id, row.name, new)
 
     def restore(self, tx: Tx, person: Person, now: datetime) -> None:

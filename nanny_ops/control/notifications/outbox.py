@@ -17,7 +17,7 @@ from nanny_ops.control.events.fleet_events import subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.investigations import explainer
-from nanny_ops.control.notifications import chosen, digest, message, rule, sender, step_event, watched
+from nanny_ops.control.notifications import chosen, digest, left_to_report, message, rule, sender, step_event, watched
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
 from nanny_ops.control.notifications.store import Delivery, Target
@@ -64,6 +64,7 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
     messages = []
     for event, work in found:
         report, record = reports.get(work.id) if work else None, rule.with_plan(tx, target, event)
+        record = left_to_report.narrow(tx, target, event, record, work, settings, now)
         # A person needs no second mail on the end of the work that a report is about; a program may.
         is_in_report = report is not None and target.type == "apprise" and "operation_id" not in record["detail"]
         judged = record

@@ -50,7 +50,9 @@ def create(
         raise Conflict(f"A team can have {MAX_TARGETS} notification targets; remove one first.")
     if request.heartbeat and request.rules == NotificationRequest(name="").rules:  # none were given
         request = replace(request, rules=[])
-    target = Target(f"notification-{uuid.uuid4()}", team_id, request.name, endpoint.type, created_at=now)
+    target = Target(
+        f"notification-{uuid.uuid4()}", team_id, request.name, endpoint.type, created_at=now, awaits_report=True
+    )
     notification_store.add(tx, target)
     audit.note(tx, "notification.create", target.id, now, team_id, name=target.name, address=endpoint.address)
     return _apply(tx, target, request, endpoint)

@@ -1,7 +1,9 @@
 """The event ``security.waiting``: each fix is announced once to a team, however many checks and targets find it."""
 
 from collections import Counter
+from collections.abc import Sequence, Set
 from datetime import datetime, timedelta
+from typing import Any
 
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
@@ -26,22 +28,32 @@ def announce(tx: Tx, team_id: str, now: datetime) -> None:
     tx.lock(f"announcement {team_id}")
     if not _is_due(tx, team_id, now):
         return
-    waiting = package_store.list_targets(tx, [team_id], package_store.PackageFilter(security=True, pending=True))
+    rows = waiting(tx, team_id)
     told = announcement_store.of_team(tx, team_id)
-    fixes = {(row.name, row.candidate) for row in waiting}
+    fixes = {(row.name, row.candidate) for row in rows}
     announcement_store.add(tx, team_id, fixes - told.keys(), now)
     announcement_store.remove(tx, team_id, [fix for fix, at in told.items() if fix not in fixes and at < now - DAY])
-    targets = Counter((row.guest_id or row.agent_id, row.target, row.guest_name or row.hostname) for row in waiting)
-    detail = {
+    change = fleet_events.Change("security.waiting", "updates/security", detail=describe(rows, told.keys()))
+    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)
+
+
+def waiting(tx: Tx, team_id: str) -> list[package_store.PackageOnTarget]:
+    """Return the pending security updates of a team."""
+    return package_store.list_targets(tx, [team_id], package_store.PackageFilter(security=True, pending=True))
+
+
+def describe(rows: Sequence[package_store.PackageOnTarget], told: Set[tuple[str, str]]) -> dict[str, Any]:
+    """Return the detail of the event for some updates; ``told`` are the fixes that are not new."""
+    fixes = {(row.name, row.candidate) for row in rows}
+    targets = Counter((row.guest_id or row.agent_id, row.target, row.guest_name or row.hostname) for row in rows)
+    return {
         "fixes": len(fixes),
-        "new": len(fixes - told.keys()),
+        "new": len(fixes - told),
         "packages": [" ".join(fix) for fix in sorted(fixes, key=lambda fix: (fix in told, fix))[:NAMED]],
         "guests": sum(target != "host" for _, target, _ in targets),
         "hosts": sum(target == "host" for _, target, _ in targets),
         "targets": [{"name": name, "fixes": number} for (_, _, name), number in targets.most_common(NAMED)],
     }
-    change = fleet_events.Change("security.waiting", "updates/security", detail=detail)
-    fleet_events.emit(tx, fleet_events.Place(team_id, "", None, ""), [change], now)
 
 
 def _is_due(tx: Tx, team_id: str, now: datetime) -> bool:

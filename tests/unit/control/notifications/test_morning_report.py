@@ -94,13 +94,13 @@ def prepare(site: Site, size: int = 7) -> Fleet:
     return fleet
 
 
-def night(site: Site, fleet: Fleet) -> list[dict[str, Any]]:
+def night(site: Site, fleet: Fleet, *, awaits_report: bool = True) -> list[dict[str, Any]]:
     """Play a check and a night; return all mails of the night."""
     fleet.check()
     site.database.write_now(lambda tx: announcement.announce(tx, TEAM, fleet.now))
     site.now = fleet.now
     site.add(rules=MAIL_RULES)
-    site.change(type="apprise")
+    site.change(type="apprise", awaits_report=awaits_report)
     fleet.run(6 * HOUR)
     fleet.run(0)  # the agents send a heartbeat
     return mails(site, fleet)
@@ -205,7 +205,7 @@ def test_a_rollback_that_halts_the_run_is_not_told_again_for_the_rollout(site: S
     fleet = prepare(site)
     fleet.publish("cart", breaks=("shop",))
     fleet.guests["shop"].names_suspects = False
-    sent = night(site, fleet)
+    sent = night(site, fleet, awaits_report=False)
     keep("halted-7", sent, fleet)
     assert (fleet.runs("weekly")[0].result, sent[-1]["body"].count("No module named")) == ("halted", 1)
     assert (

@@ -89,12 +89,24 @@ def test_a_failed_dry_run_is_no_message_problem_or_report(mail: Site, night: Sch
 
 
 def test_the_message_of_a_failed_reboot_announces_the_rollback(mail: Site, night: ScheduledFleet) -> None:
+    mail.change(awaits_report=False)
     web1 = night.machines["web1"]
     web1.reboot_required = True
     web1.reboot_outcome, web1.reboot_end = "not_rebooted", StepEnd.DID_NOT_START
     first = play(mail, night, careful.terms({"select": {"names": ["web1"]}}))[0]
     assert first["data"]["kind"] == "reboot.ended"
     assert event_text.ROLLS_BACK in " ".join(first["body"].split())
+
+
+@pytest.mark.parametrize(("outcome", "told"), [("ok", []), ("rollback_failed", ["rollback.ended"])])
+def test_a_new_target_hears_singly_of_the_rollback_after_a_reboot_only_if_it_fails(
+    mail: Site, night: ScheduledFleet, outcome: str, told: list[str]
+) -> None:
+    web1 = night.machines["web1"]
+    web1.reboot_required, web1.rollback_outcome = True, outcome
+    web1.reboot_outcome, web1.reboot_end = "not_rebooted", StepEnd.DID_NOT_START
+    messages = play(mail, night, careful.terms({"select": {"names": ["web1"]}}))
+    assert [message["type"] for message in messages] == [*told, "digest"]
 
 
 def test_an_interrupted_patch_that_fails_its_target_is_told(mail: Site, night: ScheduledFleet) -> None:
