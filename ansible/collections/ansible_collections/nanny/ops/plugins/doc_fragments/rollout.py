@@ -152,7 +152,7 @@ options:
     type: str
     choices: [skip, halt, install]
   if_untested:
-    description: What happens if a target needs a package that no canary has.
+    description: What happens if a target needs an update that no canary got.
     type: str
     choices: [skip, halt, install]
   after_failure:
