@@ -195,7 +195,7 @@ def _left_row(
     security = False if left.why == "not_security" else left.security
     if security is None and known and known.candidate == left.version:  # older agents do not pass the rating on
         security = known.security
-    if security is False and left.why in package_store.LEFT_BY_MANAGER:
+    if security is False and left.why in package_store.LEFT_BY_MANAGER and not left.needs_only_removal:
         return None
     change = PackageChange(name=left.name, old_version=old, version=left.version, security=security)
     return _row(order, change, now, installed=False, left_because=left.why or "unknown")

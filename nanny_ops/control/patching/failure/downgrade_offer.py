@@ -42,8 +42,10 @@ def command(named: str, *words: str) -> str:
 
 def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
     """Return the command that installs downgraded updates again, and nothing else."""
-    names = ",".join(one.name for update in updates for one in update.packages if is_package(one.name))
-    return shlex.join(["nanny-ops", "patch", named, "--only", names, "--include-held", names])
+    packages = [one for update in updates for one in update.packages]
+    names = ",".join(one.name for one in packages if one.is_upgrade and is_package(one.name))
+    removal = [] if all(one.is_upgrade for one in packages) else ["--dist-upgrade"]
+    return shlex.join(["nanny-ops", "patch", named, *removal, "--only", names, "--include-held", names])
 
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:

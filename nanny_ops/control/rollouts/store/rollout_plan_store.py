@@ -12,7 +12,7 @@ from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.fleet.store.patch_status_store import target_key
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.package_store import LEFT_BY_MANAGER
-from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import PlannedPackage
 
@@ -44,7 +44,8 @@ def pending(
 
 def _replacing(tx: Tx, order_id: str) -> set[str]:
     left = restored(patch_store.report_of(tx, order_id) or {}).left
-    return {package.name for package in left if package.needs_only_removal}
+    removing = {package.name for package in left if package.needs_only_removal}
+    return removing | waiting_for(removing, left)
 
 
 def last_listed(tx: Tx, team_id: str, scope: str) -> dict[str, datetime]:
