@@ -59,7 +59,7 @@ def test_a_listed_name_has_one_default_in_all_requests_that_lose_it() -> None:
 
 
 def test_a_gained_field_is_sent_only_if_it_is_set() -> None:
-    careful_fields = careful.POLICY | careful.ROLLOUT | careful.SCHEDULE | careful.SCHEDULE_POLICY
+    careful_fields = careful.POLICY | careful.ROLLOUT | careful.SCHEDULE | careful.SCHEDULE_POLICY | careful.MAINTENANCE
     fields = [field for field in gained() if field.method == "POST"]
     assert {field.route for field in fields} == newer_fields.PATHS
     for field in fields:

@@ -87,3 +87,8 @@ def test_maintenance_options_require_the_maintenance_flag(shell: Shell) -> None:
     shell("schedule add nodes --window night --cluster lab --maintenance --parallel 3 --allow-downtime")
     found = json.loads(shell("schedule change nodes --max-wait 1h --unset allow-downtime --json"))["maintenance"]
     assert (found["parallel"], found["allow_downtime"], found["wait_seconds"]) == (3, False, 3600)
+    assert not found["remove_snapshots"]
+    assert json.loads(shell("schedule change nodes --remove-snapshots --json"))["maintenance"]["remove_snapshots"]
+    assert not json.loads(shell("schedule change nodes --unset remove-snapshots --json"))["maintenance"][
+        "remove_snapshots"
+    ]

@@ -54,3 +54,11 @@ def test_a_refusal_returns_to_the_form_for_nodes(console: TestClient) -> None:
         page = send(console, PAGE, step="save", **changes)
         assert words in alert(page)
         assert "Which nodes" in page.text
+
+
+@pytest.mark.parametrize("stored", [False, True])
+def test_a_request_that_leaves_out_remove_snapshots_keeps_the_stored_value(fleet: TestClient, stored: bool) -> None:
+    body = {"name": "nodes", "time": "sun 02:00"}
+    fleet.post("/api/schedules", json=body | {"maintenance": {"remove_snapshots": stored}}).raise_for_status()
+    again = fleet.put("/api/schedules/nodes", json=body | {"maintenance": {}})
+    assert again.json()["maintenance"]["remove_snapshots"] is stored
