@@ -162,6 +162,7 @@ SHARDS = (
         files=(
             *_tests("e2e", "snapshot_prune", "fleet_facts", "maintenance_report"),
             *_tests("integration", "guest_reboot", "proxmox_orders", "collector", "selected_guests"),
+            *_tests("unit/control/maintenance", "own_snapshots"),
             *_tests("unit/control/schedules", "year"),
         ),
     ),

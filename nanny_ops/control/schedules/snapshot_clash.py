@@ -86,7 +86,7 @@ def _remedy(tx: Tx, clash: _Clash) -> str:
         return "The setting snapshot_prune is off, so remove them with 'nanny-ops snapshot prune' before each run."
     keep_none = _change(clash.for_guests, "--snapshot-keep", "0")
     if not all(guest.agent and snapshot_retention.allows_prune(tx, guest.agent) for guest in clash.guests):
-        return f"A node does not allow the operation prune. To keep no snapshot after a good patch, run: {keep_none}"
+        return f"A node's policy does not allow prune. To keep no snapshot after a good patch, run: {keep_none}"
     if clash.options.remove_snapshots:
         return ""
     return (

@@ -73,6 +73,12 @@ Apply = Annotated[
         rich_help_panel=PANEL,
     ),
 ]
+Start = Annotated[
+    list[str] | None, typer.Argument(metavar="[TIME]", help="When it starts, such as sat 02:00; or give --window.")
+]
+Unset = Annotated[
+    list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
+]
 NewTime = Annotated[list[str] | None, typer.Argument(metavar="[TIME]", help="Another time, such as sun 03:00.")]
 Yes = Annotated[
     bool, typer.Option("--yes", help="Do not ask before a guest loses its exclusion.", rich_help_panel=PANEL)
@@ -94,9 +100,7 @@ CHANGE_OPTIONS = schedule_help.EVERYDAY | {
 def add(
     context: typer.Context,
     schedule: Name,
-    time: Annotated[
-        list[str] | None, typer.Argument(metavar="[TIME]", help="When it starts, such as sat 02:00; or give --window.")
-    ] = None,
+    time: Start = None,
     window: Annotated[str, typer.Option(help="The name of its window.", rich_help_panel=PANEL)] = "",
     careful: Annotated[
         bool | None,
@@ -188,9 +192,7 @@ def change(
     length: Length = None,
     time_zone: Zone = None,
     only_preview: DryRun = False,
-    unset: Annotated[
-        list[str] | None, typer.Option(help="Options to reset, such as security-only.", rich_help_panel=PANEL)
-    ] = None,
+    unset: Unset = None,
     careful: Upgrade = False,
     description: Description = None,
     offline: Offline = None,

@@ -17,8 +17,11 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.target_damage import Damage
-from nanny_ops.control.reports import report, subject
-from nanny_ops.control.schedules import preview, schedule_service, view
+from nanny_ops.control.reports import report as report_service
+from nanny_ops.control.reports import subject as report_subject
+from nanny_ops.control.schedules import preview as schedule_preview
+from nanny_ops.control.schedules import schedule_service
+from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk
@@ -91,8 +94,8 @@ class Week(Nodes, ScheduledFleet):
 
         def read(tx: Tx) -> list[str]:
             stored = schedule_service.visible(tx, PERSON, name)
-            shown = view.with_forecast(tx, view.to_response(tx, stored, NOW), NOW)
-            return [*(shown.warnings or ()), *preview.describe(tx, stored, shown, NOW)[1]]
+            shown = schedule_view.with_forecast(tx, schedule_view.to_response(tx, stored, NOW), NOW)
+            return [*(shown.warnings or ()), *schedule_preview.describe(tx, stored, shown, NOW)[1]]
 
         return "\n".join(self.database.read_now(read))
 
@@ -113,7 +116,7 @@ def test_snapshot_of_a_good_patch_is_removed_and_reported(week: Week) -> None:
     sentence = f"Removed the snapshot {SNAPSHOT} of web1 (100), so that the guest could move."
     assert ended.nodes[0].notes == [sentence]
     told = week.database.read_now(
-        lambda tx: report.build(tx, subject.get(tx, PERSON, week.key, week.now), Settings(), week.now)
+        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, week.key, week.now), Settings(), week.now)
     )
     assert sentence in [item.name for section in told.summary for item in section.items]
 
