@@ -123,7 +123,10 @@ SHARDS = (
     ),
     Shard(
         "apt",
-        files=_tests("integration", "apt_cache", "apt_left", "apt_own_upgrade", "apt_releases", "apt_versions"),
+        files=(
+            *_tests("integration", "apt_cache", "apt_left", "apt_own_upgrade", "apt_releases", "apt_versions"),
+            "tests/unit/patch_scripts/test_apt_replacement.py",
+        ),
         repeats=_tests("integration", "apt_faults", "apt_stops"),
         images=("debian-11-demo",),
     ),
