@@ -15,7 +15,7 @@ from pathlib import Path
 from benchmarks._figures import Figure, show
 from tests.fakes.night.fleet import draw_fleet
 from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, Verdict
-from tests.fakes.night.play import Played, play
+from tests.fakes.night.play import DAY, Played, play
 from tests.fakes.night.scenario import Scenario, draw, draw_series, draw_untidy
 
 ROOT = Path(__file__).parents[1]
@@ -77,8 +77,9 @@ def figures_of_fleet(played: Played) -> list[Figure]:
         Figure("guests", len(scenario.guests), ""),
         Figure("guests that met a harmful update", len(played.damaged), "guests"),
         Figure("guests that lack a harmless update", len(behind), "guests", 0),
-        Figure("simulated time until the report", played.seconds / 60, "min", scenario.window_seconds / 60),
-        *promises_of([played], "nights"),
+        Figure("simulated time until the report", (played.seconds - DAY) / 60, "min", scenario.window_seconds / 60),
+        Figure("findings that break a promise", len(played.broken), "findings", 0),
+        Figure("crashes", len(played.crashes), "crashes", 0),
         Figure("CPU time", sum(os.times()[:4]), "s"),
     ]
 
@@ -121,7 +122,7 @@ def main() -> int:
         return on_release(arguments.release, sys.argv[1:])
     if arguments.guests:
         scenario = draw_fleet(arguments.first_seed, arguments.guests, is_shared=arguments.shared_storage)
-        played = play(scenario, next_night=False)
+        played = play(scenario)
         print_broken(played)
         return show(figures_of_fleet(played), arguments.json)
     told = [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]

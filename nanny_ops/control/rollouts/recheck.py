@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate.availability import Availability
-from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders import capacity, lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.rollouts import limits, retry, transition, verification, window
 from nanny_ops.control.rollouts import order as rollout_order
-from nanny_ops.control.rollouts import retry, transition, verification, window
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.clients import blame
@@ -50,31 +50,38 @@ def time_of(run: Run) -> datetime:
 
 
 def place(run: Run) -> None:
-    """Order the recheck of each target that is due for it."""
+    """Order the recheck of each target that is due for it; a rollout that widens orders them as there is room."""
     queued = Counter[str]()
     for target, machine in _candidates(run, run.now - RECENT):
-        queued[machine.node] += 1
-        _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[machine.node])
+        if run.request.widens and target.state == "succeeded":
+            due = replace(target, orders=replace(target.orders, recheck=""), waiting_since=run.now)
+            rollout_store.save_target(run.tx, due)
+        else:
+            queued[machine.node] += 1
+            _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[machine.node])
+    _place_next(run, _in_recheck(run))
 
 
 def collect(run: Run) -> bool:
     """Judge the targets whose recheck has ended; return whether any is still open, or is to be repeated."""
     targets = _in_recheck(run)
-    children = order_store.get_many(run.tx, [target.orders.recheck for target in targets])
-    is_open = False
-    for target in targets:
+    ordered = [target for target in targets if target.orders.recheck]
+    children = order_store.get_many(run.tx, [target.orders.recheck for target in ordered])
+    for target in ordered:
         child = children.get(target.orders.recheck)
-        if (child is not None and child.status in OPEN) or _repeat(run, target):
-            is_open = True
-        else:
-            transition.change(run, target, replace(target, waiting_since=None))
-    return is_open
+        if (child is None or child.status not in OPEN) and not _repeat(run, target):
+            _end(run, target)
+    _place_next(run, [target for target in targets if target.waiting_since])
+    return any(target.waiting_since for target in targets)
 
 
 def withdraw(run: Run) -> None:
     """Cancel the rechecks that have not begun."""
     for target in _in_recheck(run):
-        rollout_target.cancel_unless_begun(run, target, target.orders.recheck)
+        if target.orders.recheck:
+            rollout_target.cancel_unless_begun(run, target, target.orders.recheck)
+        else:
+            _end(run, target)
 
 
 def results(tx: Tx, targets: Sequence[Target]) -> dict[Place, bool]:
@@ -100,6 +107,37 @@ def results(tx: Tx, targets: Sequence[Target]) -> dict[Place, bool]:
 
 def _in_recheck(run: Run) -> list[Target]:
     return rollout_store.in_recheck(run.tx, run.order.id) if run.request.recheck_minutes else []
+
+
+def _end(run: Run, target: Target) -> None:
+    transition.change(run, target, replace(target, waiting_since=None))
+
+
+def _place_next(run: Run, targets: Sequence[Target]) -> None:
+    """Order the rechecks for which node and cluster have room; hundreds that queue would all ask again and again.
+
+    After ``wait_seconds`` the rest is ordered, so that those of a node that is offline expire together.
+    """
+    waiting = [target for target in targets if not target.orders.recheck]
+    if not waiting:
+        return
+    bounds = capacity.stored_bounds(run.tx)
+    fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
+    taken = Counter(limit for target in targets if target.orders.recheck for limit in limits.of(target, (), bounds))
+    queued = Counter[str]()
+    overdue = run.now - timedelta(seconds=run.request.wait_seconds)
+    for target in waiting:
+        own = limits.of(target, (), bounds)
+        if (target.waiting_since or EPOCH) > overdue and any(taken[limit] >= limit.size for limit in own):
+            continue
+        machine = fleet.find(target.place)
+        queued[target.node] += 1
+        if machine is None or not _can_check(run, fleet, target, machine):
+            _end(run, target)
+        elif _place(run, target, machine, attempt=0, delay=PER_TARGET * queued[target.node]):
+            taken.update(own)
+        else:
+            _end(run, target)
 
 
 def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay: timedelta) -> bool:
@@ -157,8 +195,12 @@ def _candidates(run: Run, checked_before: datetime) -> Iterator[tuple[Target, Ca
         if any(ends.get(key, EPOCH) > checked_before for key in target.orders.ids()):
             continue
         machine = fleet.find(target.place)
-        if machine and verification.can_compare(run, target, machine) and not _may_be_off(run, fleet, target, machine):
+        if machine and _can_check(run, fleet, target, machine):
             yield target, machine
+
+
+def _can_check(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:
+    return verification.can_compare(run, target, machine) and not _may_be_off(run, fleet, target, machine)
 
 
 def _may_be_off(run: Run, fleet: Availability, target: Target, machine: Candidate) -> bool:

@@ -6,7 +6,7 @@ A canary speaks only for a target that is offered the same versions. Repositorie
 mirrors and caches give one repository many addresses. The versions tell it, and the time when each was first seen.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
@@ -120,15 +120,28 @@ class Tested:
         return not (is_older(self.scheme, version, lowest) or is_older(self.scheme, highest, version))
 
 
-def combine(tx: Tx, proofs: Iterable[Proof]) -> dict[str, Tested]:
+def narrowed(tx: Tx, proof: Proof, tested: Tested | None, now: datetime) -> Proof:
+    """Return the proof of a later ring's target with only the packages that it adds, since each step reads them all."""
+    whole = package_set_store.get(tx, proof.set_id)
+    if whole is None or tested is None:
+        return proof
+    own = set(proof.own or ())
+    added = [package for package in whole.packages if package.name in own or not tested.has(package)]
+    set_id = package_set_store.put(tx, whole.system, whole.release, whole.architecture, whole.manager, added, now)
+    return proof._replace(set_id=set_id)
+
+
+def combine(tx: Tx, proofs: Sequence[Proof]) -> dict[str, Tested]:
     """Return the tested versions by platform; the proofs of canaries come first."""
     found: dict[str, Tested] = {}
     seen = set()
+    sets = package_set_store.packages_of(tx, {proof.set_id for proof in proofs})
     for proof in (proof for proof in proofs if proof.set_id):  # the others have only images
-        script = script_for(proof.platform.split()[:1])[0]
-        tested = found.setdefault(proof.platform, Tested(SCHEMES.get(script, "rpm")))
+        if proof.platform not in found:
+            found[proof.platform] = Tested(SCHEMES.get(script_for(proof.platform.split()[:1])[0], "rpm"))
+        tested = found[proof.platform]
         tested.added.update(proof.added)
         if (key := repr((proof.set_id, proof.held, proof.deferred, proof.own))) not in seen:
             seen.add(key)
-            tested.learn(packages_of(tx, proof.set_id), proof)
+            tested.learn(sets.get(proof.set_id, ()), proof)
     return found

@@ -122,9 +122,13 @@ def warning(work: Workload, window: timedelta) -> str:
     change = _remedy(work, allowed)
     advice = f"Allow more time, or {change}." if change else "Allow more time, or select fewer targets."
     return (
-        f"{counted(len(work.entries), 'target')} may not fit into {duration.describe(allowed - allowed % 60 or allowed)}: the estimate is "
-        f"{duration.describe(ceil(needed / 60) * 60)}, {basis}. {advice}"
+        f"{counted(len(work.entries), 'target')} may not fit into {_in_minutes(allowed)}: the estimate is "
+        f"{_in_minutes(needed)}, {basis}. {advice}"
     )
+
+
+def _in_minutes(seconds: int) -> str:
+    return duration.describe(ceil(seconds / 60) * 60)
 
 
 def _by_history(work: Workload) -> tuple[Workload, str]:

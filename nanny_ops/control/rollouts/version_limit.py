@@ -155,6 +155,10 @@ def record(run: Run, target: Target, child: StoredOrder) -> None:
         own=sorted(own & {bare_name(item.name) for item in changes}),
         is_canary=not target.ring,
     )
+    if target.ring:
+        # Not ``run.tested``: it would then lack the targets that succeed in this step.
+        earlier = rollout_tested.combine(run.tx, tested_store.of_succeeded(run.tx, run.order.id))
+        proof = rollout_tested.narrowed(run.tx, proof, earlier.get(proof.platform), run.now)
     tested_store.put(run.tx, target, proof)
 
 

@@ -20,6 +20,8 @@ class Verb(StrEnum):
     ROLL_BACK = "roll back"
     #: Until each agent has read Proxmox VE.
     WAIT = "wait"
+    #: Until the daily check for updates has gone through all guests, one on each node at a time.
+    AWAIT_CHECKS = "await checks"
 
     # In nanny-ops.
     PATCH = "patch by hand"

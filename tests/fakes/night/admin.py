@@ -62,9 +62,19 @@ class Admin:
             if act.verb in in_proxmox:
                 await stage.spawn("admin", partial(in_proxmox[act.verb], self.cluster.named(act.guest), act)).task
                 self._has_changed |= act.verb is not Verb.BACK_UP
+            elif act.verb is Verb.AWAIT_CHECKS:
+                await self._await_checks()
             elif act.verb is not Verb.WAIT:
                 await self._command(act)
         await self._await_reading()
+
+    async def _await_checks(self) -> None:
+        entries = [guest.entry for guest in self.cluster.guests.values()]
+        by_node = ([entry for entry in entries if entry.node == node] for node in self.cluster.scenario.nodes)
+        for some in itertools.zip_longest(*by_node):
+            self.plane.check_for_updates([entry for entry in some if entry is not None])
+            while self.plane.has_work():
+                await asyncio.sleep(2)
 
     async def _command(self, act: Act) -> None:
         """Give a command. The product may refuse one that would leave no guest to patch; nothing was said then."""

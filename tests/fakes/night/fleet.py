@@ -3,6 +3,7 @@
 from math import ceil
 from random import Random
 
+from tests.fakes.night.acts import Act, Day, Verb
 from tests.fakes.night.guest import KERNEL, LIBRARY, Harm
 from tests.fakes.night.health import RESOLVER
 from tests.fakes.night.scenario import GUESTS, SHARED, THIN, GuestPlan, Scenario
@@ -43,5 +44,6 @@ def draw_fleet(seed: int, size: int, *, is_shared: bool = False) -> Scenario:
         offered=(LIBRARY, KERNEL),
         under_ha=(),
         harms={plan.name: _HARMS[number % len(_HARMS)] for number, plan in enumerate(harmed)},
+        days=(Day((Act(Verb.AWAIT_CHECKS),)),),
         patch_seconds=PATCH_SECONDS,
     )

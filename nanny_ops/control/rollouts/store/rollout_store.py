@@ -324,10 +324,10 @@ def changed_and_passed(tx: Tx, rollout_id: str) -> list[Target]:
 
 
 def in_recheck(tx: Tx, rollout_id: str) -> list[Target]:
-    """Return the targets whose recheck is not yet part of their verdict."""
+    """Return the targets whose recheck is not yet part of their verdict, or has yet to be ordered."""
     columns = rollout_targets.c
     query = TARGETS.where(_IN_ROLLOUT, columns.state.not_in(("pending", "running")), columns.waiting_since.is_not(None))
-    query = query.where(columns.orders["recheck"].as_string().is_not(None))
+    query = query.where((columns.state == "succeeded") | columns.orders["recheck"].as_string().is_not(None))
     return list(map(to_target, tx.connection.execute(query, {"rollout": rollout_id})))
 
 

@@ -13,6 +13,7 @@ from nanny_ops.protocol.patch_report import Watch
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WATCHED, codes, watch_all
+from tests.unit.control.rollouts.test_room import FROM_SIX, configure
 
 TERMS: dict[str, Any] = {"policy": WATCHED, "halt_on": "verdict", "recheck_minutes": 15}
 pytestmark = pytest.mark.usefixtures("watched")
@@ -41,6 +42,19 @@ def test_a_guest_that_fails_after_its_watch_is_reported_and_not_rolled_back(sim:
     assert "'nanny-ops snapshot rollback 103'" in verdict.remedy("lxc:103", "")
     last_patch = max(job.end for job in sim.jobs if job.kind == "apply")
     assert min(job.start for job in sim.jobs if job.kind == "dry-run") == last_patch + timedelta(minutes=15)
+
+
+@pytest.mark.parametrize("offline", [set(), {"pve1"}], ids=str)
+def test_a_rollout_that_widens_orders_its_rechecks_as_there_is_room(sim: SimulatedFleet, offline: set[str]) -> None:
+    key = sim.start(rings=FROM_SIX, select={"names": ["test", "db", "wiki"]}, **TERMS)
+    sim.run(600)
+    configure(sim, patch_node_limit=1)
+    sim.silent = offline
+    sim.run(361)
+    assert [name for name, target in sim.targets(key).items() if "recheck" in target.orders] == ["test", "wiki"]
+    assert not is_over(sim, key)
+    sim.run()
+    assert (is_over(sim, key), len(sim.begun("dry-run"))) == (True, 1 if offline else 3)
 
 
 def test_only_changed_targets_are_rechecked(sim: SimulatedFleet) -> None:
