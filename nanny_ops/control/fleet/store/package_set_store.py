@@ -81,7 +81,8 @@ def _bodies(tx: Tx, keys: Collection[str]) -> Iterator[tuple[str, bytes]]:
     ordered = sorted(keys)
     for start in range(0, len(ordered), CHUNK):
         chosen = package_sets.c.id.in_(ordered[start : start + CHUNK])
-        yield from tx.connection.execute(select(package_sets.c.id, package_sets.c.body).where(chosen)).tuples()
+        for row in tx.connection.execute(select(package_sets.c.id, package_sets.c.body).where(chosen)):
+            yield row.id, row.body
 
 
 def _rows_with(rows: bytes, wanted: bytes) -> Iterator[str]:
