@@ -47,6 +47,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_replacement.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
+. "${0%/*}/apt_hook.sh"
 . "${0%/*}/apt_repack.sh"
 . "${0%/*}/apt_origin.sh"
 . "${0%/*}/apt_saved.sh"

@@ -73,8 +73,9 @@ report_when_stopped() {
     trap 'stopped=143' TERM
 }
 
-# Install the plan. A version that cannot be downloaded or unpacked is barred, and the rest is planned again. Afterwards
-# $work/barred lists such versions, "trouble" says why dpkg failed, and $work/failed has the notes on those packages.
+# Install the plan. A version that cannot be downloaded or unpacked, or that a hook refuses, is barred, and the rest is
+# planned again. Afterwards $work/barred lists such versions, "trouble" says why dpkg failed, and $work/failed has
+# the notes on those packages.
 carry_out() {
     round=0 trouble=''
     : >"$work/named"
@@ -93,6 +94,7 @@ carry_out() {
         {
             unfetched "$@"
             unauthenticated "$@"
+            refused_by_hook
         } >"$work/more"
         if [ ! -s "$work/more" ]; then
             cause=$(describe_cause "$work/errors")

@@ -1,4 +1,4 @@
-"""The tries that a run has made on one target after a failure, and what they have left held."""
+"""The tries that a run has made on one target after a failed or incomplete patch, and what they have left held."""
 
 from dataclasses import dataclass, field
 from typing import Literal
@@ -35,6 +35,8 @@ class Try:
     order_id: str
     result: TryResult
     on_clone: bool = False
+    #: Of one that has passed: whether it has left updates out, as for a failed download.
+    is_incomplete: bool = False
     #: The number of packages, images and applications that it has changed.
     updates: int = 0
     seconds: int = 0
@@ -69,6 +71,19 @@ class SearchRecord:
     symptom: list[str] = field(default_factory=list)
     #: The snapshot that leads back to the packages from before the run; empty if nothing was installed.
     snapshot: str = ""
+
+    @property
+    def is_search(self) -> bool:
+        """Return whether they look for a harmful update, and do not merely repeat an incomplete patch."""
+        others = [one for one in self.tries if not one.is_incomplete]
+        if len(others) == 1 and self.tries[0].is_incomplete:
+            return others[0].on_clone or others[0].result not in {"passed", "inconclusive"}
+        return bool(others)
+
+    @property
+    def first(self) -> Try:
+        """Return the try with which the search has begun."""
+        return next((one for one in self.tries if not one.is_incomplete), self.tries[0])
 
     @property
     def kept(self) -> list[Try]:

@@ -50,6 +50,19 @@ def test_failing_post_invoke_hook_is_reported_but_not_as_a_failed_refresh(root: 
     assert "(output: no snapshot)" in root.said
 
 
+def test_hook_that_refuses_one_package_lets_the_others_be_installed(root: Root) -> None:
+    root.write("/etc/apt/apt.conf.d/50hook", 'DPkg::Pre-Install-Pkgs { "sh /root/hook"; };\n')
+    root.write("/root/hook", "cat >/dev/null; echo commit your changes; exit 1\n")
+    assert root.patch()[:2] == (100, [])
+    assert "commit your changes" in root.said
+    root.write("/root/hook", "grep -q nanny-demo-tls || exit 0; echo a grave bug is open; exit 10\n")
+    code, names, notes = root.patch()
+    assert (code, names, notes.failed) == (4, [name for name in ALL if name != "nanny-demo-tls"], [])
+    assert [one.name for one in notes.left if one.why == "failed"] == ["nanny-demo-tls"]
+    assert "a hook of apt has refused nanny-demo-tls" in root.said
+    assert "a grave bug is open" in root.said
+
+
 def test_apt_installs_the_fetchable_packages_and_reports_the_rest(root: Root) -> None:
     old = [Deb(name, "1", depends="nanny-demo-lib") for name in ("app", "driver", "same")]
     install(root, *old)

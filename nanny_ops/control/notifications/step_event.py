@@ -7,9 +7,10 @@ from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import health, step_end
+from nanny_ops.protocol.logic import health, incomplete, step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -37,6 +38,8 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     if parent is None or parent.kind != "rollout":
         return False
     if order.kind == "patch" and ((spec := order.request_as(PatchSpec)).client or spec.guesses_system):
+        return True
+    if _is_incomplete(tx, parent, order):
         return True
     target = _target(tx, order)
     if target is not None and _is_harmless_try(target, order):
@@ -95,6 +98,13 @@ def is_undecided(tx: Tx, order: StoredOrder) -> bool:
 
 def _target(tx: Tx, order: StoredOrder) -> Target | None:
     return rollout_store.target_of_order(tx, order.parent_id, order.target, order.id) if order.parent_id else None
+
+
+def _is_incomplete(tx: Tx, rollout: StoredOrder, order: StoredOrder) -> bool:
+    """Return whether a patch has only failed to install some updates; the report names those that stay out."""
+    if order.outcome in GOOD or not request_of(rollout).continues:
+        return False
+    return incomplete.is_incomplete(patch_verdict.facts_of(tx, order))
 
 
 def _is_harmless_try(target: Target, order: StoredOrder) -> bool:

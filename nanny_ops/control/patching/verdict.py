@@ -25,7 +25,12 @@ def of(order: StoredOrder) -> TargetVerdict:
 
 def end_of(tx: Tx, order: StoredOrder) -> StepEnd:
     """Return how a patch, a reboot or a rollback has ended."""
-    return OrderFacts.of(order, patch_store.report_of(tx, order.id) if order.kind == "patch" else None).end
+    return facts_of(tx, order).end
+
+
+def facts_of(tx: Tx, order: StoredOrder) -> OrderFacts:
+    """Return the facts of an order, with its report."""
+    return OrderFacts.of(order, patch_store.report_of(tx, order.id) if order.kind == "patch" else None)
 
 
 def read(stored: Mapping[str, Any]) -> TargetVerdict:
@@ -50,7 +55,7 @@ def judge_target(tx: Tx, team_id: str, orders: Mapping[str, str], facts: Facts) 
         return judge(facts)
     found = order_store.get_many(tx, [orders[step] for step in STEPS if step in orders])
     steps: dict[str, Any] = {
-        step: OrderFacts.of(order, patch_store.report_of(tx, order.id) if order.kind == "patch" else None)
+        step: facts_of(tx, order)
         for step in STEPS
         if (order := found.get(orders.get(step, ""))) and order.team_id == team_id
     }

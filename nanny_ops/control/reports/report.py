@@ -312,7 +312,7 @@ def _title(subject: Subject, parts: _Parts) -> str:
         return [f"{counts[result]:,} {result}" for result in some if counts[result]]
 
     def remarks(*tones: Tone) -> list[str]:
-        found = verdicts.remarks(verdict for verdict in map(verdict_of, targets) if verdict.tone in tones)
+        found = verdicts.remarks(verdict for verdict in map(_for_title, targets) if verdict.tone in tones)
         # Where the result is "left out" or the like, it has said what the first reason says.
         return [text for text in found if text.partition(" ")[2] not in set(Result)]
 
@@ -332,6 +332,14 @@ def _title(subject: Subject, parts: _Parts) -> str:
     if subject.run:
         nothing = _WITHOUT_RECORD.get(subject.run.state, nothing)
     return f"{subject.name}{stop}: {', '.join(words) or nothing}"
+
+
+def _for_title(target: ReportTarget) -> verdicts.TargetVerdict:
+    """Return a verdict without the warnings that would count a target again whose result says that it has failed."""
+    verdict = verdict_of(target)
+    if target.result not in {Result.FAILED, Result.PARTLY_DONE}:
+        return verdict
+    return verdict.without(*(reason.code for reason in verdict.reasons if reason.entry.level == "warning"))
 
 
 def _is_broken_otherwise(entry: Entry) -> bool:

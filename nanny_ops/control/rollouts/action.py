@@ -131,7 +131,7 @@ def _continue(run: Run, person: Person, action: RolloutAction) -> None:
         progress.bake_until = None
         run.emit("retried", reason=f"Retried by {person.email}.")
     elif progress.state == "halted":
-        counts = run.ring_counts()
+        counts = run.budget_counts()
         ring.accepted_failed = counts["failed"]
         ring.accepted_missed = counts["missed"] + counts["skipped"]
     if action == "resume" or progress.state == "halted":

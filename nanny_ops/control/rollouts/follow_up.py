@@ -25,9 +25,8 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.target_end import Ending
 from nanny_ops.control.rollouts.tries import clones, progress
-from nanny_ops.protocol.logic import step_end, way_back
+from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
-from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted
@@ -39,15 +38,13 @@ def apply(run: Run, target: Target, order: StoredOrder) -> None:
         boot_failure.note_applied_changes(run.tx, target.orders.patch, order)
     ended = target_end.of(run, target, order)
     target.node = order.spec.node or target.node  # a waiting order follows its guest
-    if ended.end is StepEnd.INSTALLATION_REPAIRED and _reboots_after_repair(run, target, order):
-        transition.go_to(run, target, replace(target, outcome=order.outcome), "reboot")
-    elif not _has_only_prepared(run, target, order, ended):
+    if not _has_only_prepared(run, target, order, ended):
         _follow_table(run, target, order, ended)
 
 
 def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
     match follows := step_end.follows(ended.end):
-        case Next.GO_ON:
+        case Next.GO_ON | Next.CATCH_UP:  # ``tries`` takes a target back to its patch when its steps have ended
             _go_on(run, target, order, ended)
         case Next.REPEAT:
             transition.wait(run, target, "")
@@ -130,7 +127,7 @@ def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
         if not reason:
             transition.go_to(run, target, patched, "reboot")
             return
-    elif run.request.reboot == "if-required" and _has_installed(patch) and report.reboot_required is None:
+    elif run.request.reboot == "if-required" and _has_installed(run, patch) and report.reboot_required is None:
         reason = "Not rebooted: the target does not report whether that is required."
     if report.end == StepEnd.OUT_OF_SIGHT:
         transition.go_to(run, target, patched, "probe")
@@ -138,35 +135,27 @@ def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
         transition.end(run, target, "succeeded", patch.outcome, reason)
 
 
-def _has_installed(patch: StoredOrder) -> bool:
-    return patch.outcome in {*GOOD, Outcome.PARTIAL}
+def _has_installed(run: Run, patch: StoredOrder) -> bool:
+    return patch.outcome in {*GOOD, Outcome.PARTIAL} or (run.request.continues and _has_changed(run, patch))
+
+
+def _has_changed(run: Run, patch: StoredOrder) -> bool:
+    if patch.spec.mode != "apply" or patch.outcome == Outcome.ROLLED_BACK:
+        return False
+    return patch.outcome == Outcome.OK or bool(failure_history.changes_of(run.tx, patch.id))
 
 
 def _needs_reboot(run: Run, patch: StoredOrder) -> bool:
-    if run.request.reboot == "never" or not _has_installed(patch):
+    if run.request.reboot == "never" or not _has_installed(run, patch):
         return False
     report = verification.report_of(run, patch.id)
     if report.found == "stopped":  # it ran only for its patch, and its next start is as good as a reboot
         return False
     spec = patch.request_as(PatchSpec)
-    has_changed = spec.mode == "apply" and patch.outcome != Outcome.NOTHING_TO_DO
+    has_changed = _has_changed(run, patch)
     if spec.follows and not has_changed:  # such a try keeps no snapshot, so a failed boot would have no way back
         return False
     return run.request.reboot == "always" or (spec.reboot == "always" and has_changed) or bool(report.reboot_required)
-
-
-def _reboots_after_repair(run: Run, target: Target, patch: StoredOrder) -> bool:
-    """Return whether a guest is rebooted for the updates that dpkg has installed beside a refused one.
-
-    The next try may have nothing to install, and then keeps no snapshot to which a failed boot could go back.
-    """
-    request, report = run.request, verification.report_of(run, patch.id)
-    if not request.tries_on_guest or request.reboot == "never" or target.step != "patch" or report.found == "stopped":
-        return False
-    if Way.ROLLBACK not in way_back.after(request.policy, report):
-        return False
-    is_required = bool(report.reboot_required) or patch.request_as(PatchSpec).reboot == "always"
-    return is_required and not _why_reboot_is_unsafe(report)
 
 
 def _why_reboot_is_unsafe(report: PatchReport) -> str:

@@ -12,6 +12,9 @@ def causes(tx: Tx, rollout_id: str) -> list[Target]:
     if progress.state != "halted":
         return []
     ring, counts = progress.rings[progress.ring], rollout_store.counts(tx, rollout_id)[progress.ring]
-    if not rollout_ring.failure_reason(ring, counts, is_last=ring is progress.rings[-1]):
+    failures = rollout_store.failures(tx, progress)
+    if not rollout_ring.failure_reason(
+        ring, rollout_ring.for_budget(counts, failures), is_last=ring is progress.rings[-1]
+    ):
         return []
-    return list(rollout_store.in_state(tx, progress, "failed"))
+    return failures

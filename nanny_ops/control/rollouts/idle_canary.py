@@ -12,8 +12,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSummary
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import retry, transition
 from nanny_ops.control.rollouts import tested as rollout_tested
-from nanny_ops.control.rollouts import transition
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.canary import PRODUCTION
 from nanny_ops.control.rollouts.ring import OWN_RING
@@ -22,13 +22,19 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol import updater
 from nanny_ops.protocol.image_name import as_package
+from nanny_ops.protocol.logic.step_end import Next
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.rollout import MAX_TARGETS
+from nanny_ops.protocol.verdict import DOWN
+
+#: Canaries that may step aside in one run. If the next one is hindered too, all probably have the same trouble.
+MAX_STEPPED_ASIDE = 3
 
 
 def replace_one(run: Run, fleet: Availability) -> bool:
     """Move a target into the first ring if no canary of its release has installed anything; return whether one was."""
     request, progress = run.request, run.progress
-    if run.ring.has_spare and run.ring_counts().keys() - {"succeeded"} and not run.ring.skipped:
+    if run.ring.has_spare and has_done_harm(run) and not run.ring.skipped:
         _replace_failed(run, fleet)
         return True
     if request.versions != "tested" or request.policy.mode != "apply" or progress.ring or run.ring.skipped:
@@ -65,6 +71,53 @@ def replace_one(run: Run, fleet: Availability) -> bool:
     return True
 
 
+def replace_hindered(run: Run, fleet: Availability) -> bool:
+    """Move a canary that has troubles of its own to the next ring, where its tries go on; return whether one was."""
+    ring = run.ring
+    if not run.request.continues or run.progress.ring or run.is_last_ring or ring.skipped or ring.baked:
+        return False
+    if ring.stepped_aside >= MAX_STEPPED_ASIDE:
+        return False
+    canaries, size = rollout_store.target_page(run.tx, run.order.id, MAX_TARGETS, 0, ring=0)
+    hindered = next((canary for canary in canaries if _is_hindered(run, canary)), None)
+    if hindered is None:
+        return False
+    needs_successor = size == 1 + len(run.failures())
+    if needs_successor and not _promote_best(run, fleet, _waiting(run)):
+        return False
+    ring.stepped_aside += 1
+    _move(run, hindered, 1)
+    return True
+
+
+def _was_left_out(target: Target) -> bool:
+    """Return whether a target has ended before its patch could begin."""
+    is_unpatched = target.state in {"missed", "skipped"} and target.step == "patch"
+    return is_unpatched and rollout_verdict.of(target).level not in DOWN
+
+
+def _is_hindered(run: Run, canary: Target) -> bool:
+    """Return whether a canary has not got all its updates, although none has harmed it.
+
+    It keeps its place for one repetition, since it was chosen as the target whose failure hurts least.
+    """
+    record = canary.search
+    if canary.state == "succeeded":
+        return record is not None and any(held.proof == "installation" for held in record.held) and not record.rollbacks
+    if canary.state != "pending" or canary.step != "patch":
+        return _was_left_out(canary) or (canary.is_incomplete and not (record and record.is_search))
+    if record is not None:
+        return not record.is_search and len(record.tries) > 1
+    last = retry.last_attempt(run, canary, canary.orders.patch)
+    return last is not None and last[1] is Next.RETRY and last[0].spec.attempt > 0
+
+
+def has_done_harm(run: Run) -> bool:
+    """Return whether a target of the ring has failed by its updates, or could not be rebooted with them."""
+    missed = rollout_store.in_state(run.tx, run.progress, "missed")
+    return bool(run.failures()) or not all(map(_was_left_out, missed))
+
+
 def replace_appliances(run: Run, fleet: Availability) -> bool:
     """Move the guests that have turned out to be left alone into the last ring; return whether there were any.
 
@@ -84,8 +137,8 @@ def replace_appliances(run: Run, fleet: Availability) -> bool:
     needs_canary = run.progress.ring == 0 and run.ring_counts().total() == len(appliances)
     for target in appliances:
         _move(run, target, len(run.progress.rings) - 1)
-    if needs_canary and (waiting := _waiting(run)):
-        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
+    if needs_canary:
+        _promote_best(run, fleet, _waiting(run))
     return True
 
 
@@ -97,10 +150,10 @@ def _replace_failed(run: Run, fleet: Availability) -> None:
     wanted = {package["name"] for plan in plans for package in plan["packages"] or ({"name": "*"},)}
     wanted |= {as_package(item["image"]) for plan in plans for item in plan.get("images", ())}
     wanted |= {updater.as_package(item["name"]) for plan in plans for item in plan.get("applications", ())}
-    if not all(_is_isolated(run, target, wanted) for target in rollout_store.in_state(run.tx, run.progress, "failed")):
+    if not all(_is_isolated(run, target, wanted) for target in run.failures()):
         run.ring.accepted_failed = 0
-    elif waiting:
-        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
+    else:
+        _promote_best(run, fleet, waiting)
 
 
 def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
@@ -117,6 +170,13 @@ def _is_isolated(run: Run, canary: Target, wanted: Collection[str]) -> bool:
     return "*" not in wanted and not any(name in wanted for name, _ in search.pool)
 
 
+def _promote_best(run: Run, fleet: Availability, waiting: Sequence[Target]) -> bool:
+    """Make the best suited of some targets a canary; return whether there was any."""
+    if waiting:
+        _promote(run, min(waiting, key=lambda target: (_is_away(run, fleet, target), _is_production(fleet, target))))
+    return bool(waiting)
+
+
 def _promote(run: Run, successor: Target) -> None:
     _move(run, successor, 0)
 
@@ -128,12 +188,12 @@ def _move(run: Run, target: Target, ring: int) -> None:
 
 
 def _waiting(run: Run) -> list[Target]:
-    """Return the targets of later rings that may have updates, except those in doubt and the control plane."""
+    """Return the targets of later rings that may have updates, but not those in doubt, tried or our own."""
     return [
         row
         for row, planned in rollout_plan.load(run.tx, run.progress, run.request).entries
         if row.ring and row.state == "pending" and planned.may_have_work and not planned.doubt
-        if run.progress.rings[row.ring].name != OWN_RING
+        if run.progress.rings[row.ring].name != OWN_RING and not row.orders.ids()
     ]
 
 

@@ -8,7 +8,7 @@ from math import ceil
 
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.rollouts.store.rollout_store import RingProgress
+from nanny_ops.control.rollouts.store.rollout_store import RingProgress, Target
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import Ring
@@ -106,6 +106,12 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
     if proved_nothing and not is_last and counts.total() > ring.accepted_failed + ring.accepted_missed:
         return f"No target of ring {ring.name} has succeeded."
     return ""
+
+
+def for_budget(counts: Counter[str], failures: Sequence[Target]) -> Counter[str]:
+    """Return the counts of a ring in which only these have failed; an incomplete target is like a missed one."""
+    incomplete = counts["failed"] - len(failures)
+    return counts - Counter(failed=incomplete) + Counter(missed=incomplete)
 
 
 def bearable(ring: RingProgress) -> int:

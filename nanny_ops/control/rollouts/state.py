@@ -14,9 +14,10 @@ from nanny_ops.control.patching.failure import left_broken
 from nanny_ops.control.patching.failure.search.pool import Version
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store, tested_store
-from nanny_ops.control.rollouts.store.rollout_store import Progress, ReasonCode, RingProgress
+from nanny_ops.control.rollouts.store.rollout_store import Progress, ReasonCode, RingProgress, Target
 from nanny_ops.control.rollouts.store.wait_store import LockedGuest, locked_guests
 from nanny_ops.control.rollouts.tested import Tested
 from nanny_ops.control.support.name_list import join_names
@@ -100,6 +101,15 @@ class Run:
     def ring_counts(self) -> Counter[str]:
         """Return the number of the current ring's targets by state."""
         return rollout_store.counts(self.tx, self.order.id)[self.progress.ring]
+
+    def failures(self) -> list[Target]:
+        """Return the failed targets that count against the error budget of the current ring."""
+        return rollout_store.failures(self.tx, self.progress)
+
+    def budget_counts(self) -> Counter[str]:
+        """Return :meth:`ring_counts` as the error budget sees them."""
+        counts = self.ring_counts()
+        return rollout_ring.for_budget(counts, self.failures()) if counts["failed"] else counts
 
     def counts(self) -> Counter[str]:
         """Return the number of all targets by state."""

@@ -3,6 +3,7 @@
 A step reads everything from the store and takes the time as an argument, so it can be repeated at any moment.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -107,14 +108,14 @@ def _advance_ring(run: Run) -> datetime | None:
         return _recheck(run)
     _end_due_targets(run)
     fleet = _fleet(run)
-    if idle_canary.replace_appliances(run, fleet):
+    if idle_canary.replace_appliances(run, fleet) or idle_canary.replace_hindered(run, fleet):
         return run.now
     ready = _ready(run, fleet)
     if late_downgrade.is_running(run):
         return run.now + AGAIN
     if _halt_if_failed(run):
         return None
-    counts = run.ring_counts()
+    counts = run.budget_counts()
     if not (counts["pending"] or counts["running"]):
         return run.now if idle_canary.replace_one(run, fleet) else _finish_ring(run)
     if _will_exceed_budget(run, counts["failed"]):
@@ -178,13 +179,12 @@ def _will_exceed_budget(run: Run, failed: int) -> bool:
 
 def _halt_if_failed(run: Run) -> bool:
     """Halt the rollout if its ring has failed, or let a careful one end; return whether it has."""
-    counts = run.ring_counts()
-    reason = rollout_ring.failure_reason(run.ring, counts, is_last=not _must_prove(run, counts.total()))
+    counts = run.budget_counts()
+    reason = rollout_ring.failure_reason(run.ring, counts, is_last=not _must_prove(run, counts))
     reason = reason or _untested_reason(run, counts["failed"])
     if not reason:
         return False
-    causes = rollout_store.in_state(run.tx, run.progress, "failed")
-    causes = causes or rollout_store.in_state(run.tx, run.progress, "missed")
+    causes = run.failures() or rollout_store.in_state(run.tx, run.progress, "missed")
     if causes:
         reason += f" {causes[-1].name}: {_cause(causes[-1])}"
     if run.request.careful:
@@ -195,12 +195,14 @@ def _halt_if_failed(run: Run) -> bool:
     return True
 
 
-def _must_prove(run: Run, size: int) -> bool:
+def _must_prove(run: Run, counts: Counter[str]) -> bool:
     """Return whether later rings rely on a success in this one. Those that the plan has added rely on the canary."""
+    if run.request.continues and not (counts["pending"] or counts["running"] or idle_canary.has_done_harm(run)):
+        return False
     if run.is_last_ring or not (run.request.continues and run.progress.ring):
         return not run.is_last_ring
     later = {ring.name for ring in run.progress.rings[run.progress.ring + 1 :]}
-    return run.ring.excused < size and not later <= {rings_after_failure.NAME, rollout_ring.OWN_RING}
+    return run.ring.excused < counts.total() and not later <= {rings_after_failure.NAME, rollout_ring.OWN_RING}
 
 
 def _cause(target: Target) -> str:
@@ -281,13 +283,14 @@ def _start_in_turn(
 def _in_turn(run: Run, ready: Sequence[Target]) -> list[tuple[Target, bool]]:
     """Return targets in the order of starting, each with whether its next order is a try on a clone.
 
-    Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked go last. A try
-    comes after the patches, since a rehearsed one would have to wait for it.
+    Patched targets go first, so that no reboot waits for the rest of the ring. Those that were locked or incomplete
+    go last. A try comes after the patches, since a rehearsed one would have to wait for it.
     """
 
     def turn(entry: tuple[Target, bool]) -> tuple[bool, bool, bool]:
         target, is_try = entry
-        return target.step == "patch", lock.is_waiting(target), is_try
+        is_repeated = target.search is not None and not target.search.is_search
+        return target.step == "patch", lock.is_waiting(target) or is_repeated, is_try
 
     return sorted(((target, is_on_clone(run, target)) for target in ready), key=turn)
 
@@ -405,7 +408,9 @@ def _bake(run: Run) -> datetime:
         return until
     progress.bake_until = None
     run.ring.baked = True
-    for target in rollout_store.in_state(run.tx, progress, "succeeded"):
+    failed = rollout_store.in_state(run.tx, progress, "failed")
+    partly_patched = [target for target in failed if target.is_incomplete and rollout_verdict.of(target).changed]
+    for target in [*rollout_store.in_state(run.tx, progress, "succeeded"), *partly_patched]:
         transition.go_to(run, target, target, "probe", target.reason)
     return run.now
 

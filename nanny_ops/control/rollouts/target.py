@@ -34,7 +34,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.transition import GONE
-from nanny_ops.control.rollouts.tries import clones, others
+from nanny_ops.control.rollouts.tries import catch_up, clones, others
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -245,7 +245,7 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
     reason = version_limit.wait_reason(run, target) or clones.wait_reason(run, target, machine)
-    reason = reason or others.wait_reason(run, target, machine)
+    reason = reason or others.wait_reason(run, target, machine) or catch_up.wait_reason(run, target)
     return Obstacle(Answer.WAIT, reason) if reason else None
 
 

@@ -13,7 +13,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.protocol.logic import health, step_end
+from nanny_ops.protocol.logic import health, incomplete, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import PatchReport
@@ -39,6 +39,8 @@ def of(run: Run, target: Target, order: StoredOrder) -> Ending:
     is_patch = target.step == "patch" and order.id != target.orders.check
     if is_patch and order.outcome in run.ring.accept and own.end is not StepEnd.ROLLED_BACK_UNCHECKED:
         return Ending(StepEnd.DONE, order.outcome, order.reason)
+    if is_patch and run.request.continues and _is_incomplete(run, target, order, own.end):
+        return Ending(StepEnd.INCOMPLETE, order.outcome, order.reason)
     if own.end is StepEnd.AGENT_SILENT:  # the reboot itself may have succeeded
         return Ending(own.end, Outcome.NO_GUEST_AGENT, order.reason)
     if own.end is StepEnd.AGENT_RESTRICTED and target.step != "patch":  # it was not so before the patch
@@ -60,6 +62,17 @@ def cause_of_rollback(run: Run, target: Target) -> str:
     report = verification.report_of(run, found.id)
     when = "the reboot" if target.orders.reboot else "the patch"
     return f"Not healthy after {when}: {_complaint(run, target, report) or found.reason}".strip()
+
+
+def _is_incomplete(run: Run, target: Target, patch: StoredOrder, end: StepEnd) -> bool:
+    if (record := target.search) is not None and step_end.changed_nothing(end):
+        if record.is_search:  # a try that could not begin has passed nothing
+            return False
+        if end is StepEnd.NO_NETWORK:  # the rest of an incomplete patch still cannot be fetched
+            return patch.spec.mode == "apply"
+    if patch.outcome == Outcome.QUARANTINED and patch.request_as(PatchSpec).repair and not run.request.policy.repair:
+        return False  # the damage is that of this run's interrupted patch
+    return incomplete.is_incomplete(patch_verdict.facts_of(run.tx, patch))
 
 
 def _was_held_up(run: Run, order: StoredOrder) -> bool:

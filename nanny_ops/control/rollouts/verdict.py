@@ -12,7 +12,7 @@ from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic.judge import Facts, judge
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.rollout import RolloutTerms
 from nanny_ops.protocol.search import SearchRecord
@@ -38,6 +38,7 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
     ``accepted`` are the outcomes that its ring counts as success.
     """
     verdict = _judge(tx, terms, target)
+    accepted = {*accepted, Outcome.QUARANTINED}  # it goes on with that outcome only if the damage is older
     goes_on = target.state == "succeeded" or (target.state, target.step) == ("pending", "reboot")
     stops = any(reason.entry.level in DOWN and reason.code not in accepted for reason in verdict.reasons)
     if terms.halt_on == "verdict" and goes_on and stops:
@@ -46,6 +47,9 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
         verdict = _judge(tx, terms, target)
     elif (target.state, target.step) == ("pending", "reboot") and verdict.reason("would_not_start"):
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."
+        verdict = _judge(tx, terms, target)
+    elif target.state == "succeeded" and target.has_incomplete_patch and target.outcome not in GOOD:
+        target.state, target.step, target.reason = "failed", "patch", target.reason or verdict.summary()
         verdict = _judge(tx, terms, target)
     if verdict.level in DOWN and target.orders.patch:
         snapshot_store.keep_of_order(tx, target.orders.patch)
@@ -72,11 +76,13 @@ def _judge(tx: Tx, terms: RolloutTerms, target: Target) -> TargetVerdict:
     verdict = patch_verdict.judge_target(tx, target.team_id, target.orders.to_stored(), facts)
     if (record := target.search) is None:
         return verdict
-    if target.orders.rounds and target.state not in {"pending", "running"}:
+    if record.is_search and target.orders.rounds and target.state not in {"pending", "running"}:
         verdict = search_summary.added_to(
             verdict, record, [*_discarded_settings(tx, target), *_unwell_clients(tx, target, record)]
         )
-    return replace(verdict, search=record)
+    return replace(
+        verdict, search=record, changed=True if record.kept and verdict.changed is False else verdict.changed
+    )
 
 
 def _discarded_settings(tx: Tx, target: Target) -> list[VerdictReason]:

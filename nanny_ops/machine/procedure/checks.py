@@ -21,12 +21,15 @@ def tell_the_watch(context: JobContext, run_result: RunResult) -> None:
     """Record the packages that were changed, and whether a reboot will follow."""
     stdout = run_result.done.stdout if run_result.done else b""
     rule = context.plan.reboot
-    may_reboot = run_result.outcome in GOOD and not context.journal.facts.was_stopped
+    may_reboot = not context.journal.facts.was_stopped
     may_reboot = may_reboot and not note.read(stdout).report().cautions_of(NEXT_BOOT)
     is_asked_for = rule == "always" or (rule == "if-required" and bool(note.read(stdout).reboot_required))
     packages = updater_results.with_packages(context, packages_or_none(stdout) or ())
     changed = {package.name: package.version for package in packages}
-    context.remember(changed_packages=changed, reboot_follows=may_reboot and is_asked_for)
+    is_due = may_reboot and is_asked_for
+    context.remember(
+        changed_packages=changed, reboot_may_follow=is_due, reboot_follows=is_due and run_result.outcome in GOOD
+    )
 
 
 def failed_restart(run_result: RunResult) -> RunResult | None:

@@ -212,6 +212,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     changed_packages: dict[str, str] = field(name="changed", default_factory=dict)
     #: Whether the control plane will order a reboot after this patch.
     reboot_follows: bool = False
+    #: Whether it may; after an incomplete patch, that depends on the terms of the rollout.
+    reboot_may_follow: bool = False
 
     # Health
     #: The probes that failed before the change, and so are no reason for a rollback.

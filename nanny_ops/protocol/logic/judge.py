@@ -259,6 +259,9 @@ def _of_outcome(order: OrderFacts) -> VerdictReason:
     if order.end is StepEnd.AGENT_SILENT:
         return _reason("health_unknown", order.reason)
     cut_off = order.began and order.outcome in {Outcome.CANCELLED, Outcome.EXPIRED}
+    lacking = [package.name for package in order.report.left if package.why in {"not_fetched", "failed"}]
+    if order.outcome in {Outcome.PARTIAL, Outcome.SCRIPT_FAILED} and not order.report.failed_packages():
+        return _reason(order.outcome, order.reason, lacking)
     return _reason("interrupted" if cut_off else order.outcome, order.reason)
 
 

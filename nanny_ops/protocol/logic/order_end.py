@@ -92,4 +92,4 @@ def _named(value: str) -> StepEnd | None:
     The control plane may have made the outcome worse since, as for a patch that has left its CVE open.
     """
     end = step_end.named(value)
-    return None if end in _AS_ITS_OUTCOME else end
+    return None if end in _AS_ITS_OUTCOME or end is StepEnd.INCOMPLETE else end

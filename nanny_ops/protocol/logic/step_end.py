@@ -19,6 +19,9 @@ class StepEnd(StrEnum):
     DONE = "done"
     #: The patch broke a guest that could not be rolled back. Without one update, it has passed its check again.
     DOWNGRADED = "downgraded"
+    #: The patch has left updates out, as for a failed download or a hook, and the target is as healthy as before.
+    #: A rollout that goes on after failures names this end in place of the job's; ``incomplete.py`` says when.
+    INCOMPLETE = "incomplete"
 
     # The step has changed nothing.
     #: Somebody cancelled the order before it began.
@@ -116,6 +119,8 @@ class Next(Enum):
 
     #: Take the next step, or end the target as succeeded.
     GO_ON = auto()
+    #: Take the next step, and then patch the target again. If updates stay out, it fails at no cost of error budget.
+    CATCH_UP = auto()
     #: Order the step again as soon as a window has time for it.
     REPEAT = auto()
     #: Have Proxmox VE read afresh, and order the step again on the node that has the guest then.
@@ -147,6 +152,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.DONE: Row(Change.SOUND, Next.GO_ON),
     StepEnd.DOWNGRADED: Row(Change.SOUND, Next.GO_ON),
     # These say nothing against the updates, so none may halt a rollout.
+    StepEnd.INCOMPLETE: Row(Change.SOUND, Next.CATCH_UP),
     StepEnd.CANCELLED: Row(Change.NOTHING, Next.SKIP),
     StepEnd.OUT_OF_TIME: Row(Change.NOTHING, Next.REPEAT),
     StepEnd.NOT_FETCHED: Row(Change.NOTHING, Next.MISS),

@@ -71,6 +71,8 @@ class FailureHistory:
     failed_at_reboot: bool = False
     #: Whether dpkg has left a suspect half installed on it, and no patch has put that in order since.
     is_half_installed: bool = False
+    #: The suspects that dpkg has refused without any harm. The cause may be its own, such as an immutable file.
+    refused_here: list[Version] = field(default_factory=list)
     #: The units that failed then, or had a part in it.
     units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
@@ -167,7 +169,8 @@ class FailureHistory:
         guessed = self.search.guessed
         if self.damage is None or len({number for _, number in guessed}) > 1:
             guessed = []
-        return [*self.search.blamed, *self.accepted, *guessed]
+        blamed = [version for version in self.search.blamed if version not in self.refused_here]
+        return [*blamed, *self.accepted, *guessed]
 
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
@@ -205,7 +208,8 @@ class FailureHistory:
             version for version in versions if version in (*self.search.blamed, *self.search.pool, *self.search.held)
         ]
         accepted = [version for version in self.accepted if version not in versions]
-        rest = replace(self, accepted=accepted)
+        refused_here = [version for version in self.refused_here if version not in versions]
+        rest = replace(self, accepted=accepted, refused_here=refused_here)
         if not found:
             return rest
         tries = min(self.in_a_row, MAX_FAILURES)
@@ -336,6 +340,7 @@ def record(
     if verdict.reason("downgraded"):
         new = _after_downgrade(tx, new, patch, verdict)
     new = replace(new, guilty=[version for version in new.guilty if version in new.search.blamed])
+    new = replace(new, refused_here=[version for version in new.refused_here if version in new.search.blamed])
     if verdict.is_restored or ((old.damage or old.loss) and not (new.damage or new.loss)):
         new = replace(new, restored_at=patch.finished_at or patch.created_at)
     # A second verdict on the same patch must not undo a release.
@@ -515,6 +520,7 @@ def _after_stop(
         broke_clone=False,
         harm=Harm.of(patch.id, verdict),
         is_half_installed=report.leaves_half_installed,
+        refused_here=[*old.refused_here, *(failed if report.end == StepEnd.INSTALLATION_REPAIRED else ())],
         search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
         allowed=[version for version in old.allowed if version not in failed],
         released=[version for version in old.released if version not in failed],

@@ -19,12 +19,11 @@ def added_to(verdict: TargetVerdict, record: SearchRecord, lasting: list[Verdict
     lines += [lost_data(record), *causes, _installed(record), STOPS.get(record.stop, ""), record.detail]
     reason = VerdictReason(code=code, detail=" ".join(filter(None, lines)))
     reasons = sorted([reason, *verdict.reasons, *lasting], key=lambda reason: LEVELS.index(reason.entry.level))
-    changed = True if record.kept and verdict.changed is False else verdict.changed
-    return replace(verdict, level=reasons[0].entry.level, reasons=reasons, changed=changed)
+    return replace(verdict, level=reasons[0].entry.level, reasons=reasons)
 
 
 def _code(record: SearchRecord) -> str:
-    first = record.tries[0]
+    first = record.first
     if any(one.result == "loss_stays" for one in record.tries):
         return "loss_stays"
     if first.result == "failed":

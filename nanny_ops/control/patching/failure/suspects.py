@@ -4,6 +4,7 @@ A target leaves its own suspects, and the versions that an admin has undone on i
 that is accused, in doubt on two targets, or undone on two, unless some target runs it well. A doubt and an undo do not
 add up, since each covers a whole patch, and most patches share a library. A newer version is never held back.
 That depends on no schedule, and goes on after the guest on which a suspect was found is destroyed.
+A version that dpkg has refused without harm is not accused, and the others leave it only when that is widespread.
 
 The likely suspect of a regression is left even if some target runs it well, since that may not use what fails.
 """
@@ -182,4 +183,5 @@ class Suspects:
 def _counts_for_all(version: Version, histories: Collection[FailureHistory]) -> bool:
     doubts = sum(version in one.search.pool for one in histories)
     undos = sum(version in one.undone and version not in one.undone_here_only for one in histories)
-    return doubts > 1 or undos > 1 or any(version in one.accused for one in histories)
+    refusals = sum(version in one.refused_here for one in histories)
+    return doubts > 1 or undos > 1 or refusals >= WIDESPREAD or any(version in one.accused for one in histories)

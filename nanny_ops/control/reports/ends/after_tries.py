@@ -79,6 +79,8 @@ def _read(tx: Tx, verdict: TargetVerdict) -> Tries | None:
     record = verdict.search
     if record is None or not record.stop or not verdict.reason(*OF_THE_WAY) or verdict.level in DOWN:
         return None
+    if not record.is_search or (record.tries[-1].is_incomplete and verdict.reason(Outcome.SCRIPT_FAILED)):
+        return None
     if verdict.level == "failed":
         has_got_further = record.stop == "done" or bool(record.kept) or record.rollbacks > 1
         if not has_got_further or any(one.result == "inconclusive" and not one.on_clone for one in record.tries):

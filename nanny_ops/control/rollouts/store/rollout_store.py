@@ -14,9 +14,10 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.rollout import rollout_targets, rollouts
 from nanny_ops.control.db.transaction import has_prefix, total_of
 from nanny_ops.control.rollouts.store.target_orders import NO_ORDERS, TargetOrders
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import FINAL_STATES, RolloutState, TargetState, TargetStep
 from nanny_ops.protocol.search import SearchRecord
-from nanny_ops.protocol.verdict import DOWN, PASSED, in_order
+from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict, in_order
 
 #: ``no_window``: it waits, and no further window is planned. ``failures``: these have halted it, and no person.
 #: ``ending``: a careful rollout is aborting by itself, where another would wait for a person.
@@ -48,6 +49,8 @@ class RingProgress(msgspec.Struct, kw_only=True, omit_defaults=True):
     #: Failed targets that cost no budget: they work again, and the cause is held or was their own updater.
     excused: int = 0
     widen: bool = False
+    #: Canaries that have left this ring, since troubles of their own kept them from testing the updates.
+    stepped_aside: int = 0
     #: Of the last ring once it has passed: whether the recheck is still to be ordered.
     recheck: Literal["due", "placed"] | None = None
 
@@ -118,6 +121,19 @@ class Target:
         return msgspec.convert(stored, SearchRecord) if stored else None
 
     @property
+    def has_incomplete_patch(self) -> bool:
+        """Return whether its present patch has passed all its steps, but has left updates out."""
+        done = record.try_of(self.orders.patch) if (record := self.search) else None
+        return done is not None and done.is_incomplete
+
+    @property
+    def is_incomplete(self) -> bool:
+        """Return whether it has failed for that alone, which costs no error budget."""
+        if self.state != "failed" or not self.has_incomplete_patch:
+            return False
+        return msgspec.convert(self.verdict, TargetVerdict).without(Outcome.QUARANTINED).level not in DOWN
+
+    @property
     def order_id(self) -> str:
         """Return the last order of its present step; empty if that has had none."""
         return self.orders.of_step(self.step)
@@ -130,6 +146,12 @@ _ORDERS = [column.name for column in fields(Target)].index("orders")
 #: Of the order of a rollout.
 IS_BY_HAND = func.coalesce(operations.c.request["by_hand"].as_boolean(), false())
 IS_OPEN = rollouts.c.state.not_in(FINAL_STATES)
+_LEVEL = rollout_targets.c.verdict["level"].as_string()
+_HAS_ENDED_TRIES = rollout_targets.c.verdict["search", "stop"].as_string() != ""
+#: Of a target: it has new packages and works as before, even if its tries have left other updates out.
+IS_CHANGED_WITHOUT_HARM = rollout_targets.c.verdict["changed"].as_boolean() & (
+    _LEVEL.in_(PASSED) | ((_LEVEL == "failed") & _HAS_ENDED_TRIES)
+)
 _IS_ROLLOUT = rollouts.c.operation_id == bindparam("rollout")
 _IN_ROLLOUT = rollout_targets.c.operation_id == bindparam("rollout")
 _GET, _SAVE = ROLLOUTS.where(_IS_ROLLOUT), update(rollouts).where(_IS_ROLLOUT)
@@ -287,10 +309,15 @@ def awaiting_verdict(tx: Tx, rollout_id: str) -> set[int]:
     return set(tx.connection.execute(_AWAITING_VERDICT, {"rollout": rollout_id}).scalars().all())
 
 
+def failures(tx: Tx, progress: Progress) -> list[Target]:
+    """Return the failed targets of the current ring, except those that only lack updates."""
+    return [target for target in in_state(tx, progress, "failed") if not target.is_incomplete]
+
+
 def with_rounds(tx: Tx, progress: Progress) -> list[Target]:
-    """Return the targets of the current ring that have not ended, although a round of theirs has."""
+    """Return the targets that have not ended, although a round of theirs has."""
     columns = rollout_targets.c
-    query = TARGETS.where(_IN_ROLLOUT, columns.ring == progress.ring, columns.state.in_(("pending", "running")))
+    query = TARGETS.where(_IN_ROLLOUT, columns.state.in_(("pending", "running")))
     query = query.where(columns.orders["first_patch"].as_string().is_not(None)).order_by(columns.position)
     return list(map(to_target, tx.connection.execute(query, {"rollout": progress.operation_id}).all()))
 
@@ -317,8 +344,7 @@ def pending_with_orders(tx: Tx, rollout_id: str, last_ring: int) -> list[Target]
 
 def changed_and_passed(tx: Tx, rollout_id: str) -> list[Target]:
     """Return the targets whose packages were changed without harm."""
-    verdict = rollout_targets.c.verdict
-    query = TARGETS.where(_IN_ROLLOUT, verdict["level"].as_string().in_(PASSED), verdict["changed"].as_boolean())
+    query = TARGETS.where(_IN_ROLLOUT, IS_CHANGED_WITHOUT_HARM)
     rows = tx.connection.execute(query.order_by(rollout_targets.c.position), {"rollout": rollout_id})
     return list(map(to_target, rows))
 

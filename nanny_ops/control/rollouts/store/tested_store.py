@@ -8,7 +8,7 @@ from sqlalchemy import delete, insert, select
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.package import tested_sets
 from nanny_ops.control.db.tables.rollout import rollout_targets
-from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.store.rollout_store import IS_CHANGED_WITHOUT_HARM, Target
 
 
 class Proof(NamedTuple):
@@ -39,11 +39,12 @@ def put(tx: Tx, target: Target, proof: Proof) -> None:
 
 
 def of_succeeded(tx: Tx, rollout_id: str) -> list[Proof]:
-    """Return the proofs of a rollout's targets that have succeeded, in the order of the rings."""
+    """Return the proofs of a rollout's targets that have succeeded, also in part, in the order of the rings."""
     targets = rollout_targets.c
     same = (targets.operation_id == tested_sets.c.rollout_id) & (targets.position == tested_sets.c.position)
     query = select(*(tested_sets.c[name] for name in Proof._fields[:-1]), targets.ring == 0).join(rollout_targets, same)
-    query = query.where(tested_sets.c.rollout_id == rollout_id, targets.state == "succeeded")
+    has_passed = (targets.state == "succeeded") | ((targets.state == "failed") & IS_CHANGED_WITHOUT_HARM)
+    query = query.where(tested_sets.c.rollout_id == rollout_id, has_passed)
     return [Proof._make(row) for row in tx.connection.execute(query.order_by(targets.ring, targets.position))]
 
 

@@ -14,7 +14,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import after_failure, verification, window
 from nanny_ops.control.rollouts.state import ACTIVE, Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
-from nanny_ops.control.rollouts.tries import progress
+from nanny_ops.control.rollouts.tries import catch_up, progress
 from nanny_ops.protocol.agents.feature import UNDO_LOSSES
 from nanny_ops.protocol.logic import way_back
 from nanny_ops.protocol.logic.step_end import StepEnd
@@ -49,7 +49,7 @@ def stop(run: Run, target: Target) -> str:
     own, record = progress.history(run, target), progress.record_of(target)
     search = own.search
     if not search.for_clone:
-        if not _has_work(run, target, own):
+        if not (catch_up.is_wanted(run, target, own) or _has_work(run, target, own)):
             return _without_work(search)
         if found := _on_guest(run, target, search, record):
             return found
@@ -75,6 +75,8 @@ def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:
     patch = order_store.find(run.tx, last.order_id) if last else None
     if last is None or patch is None:
         return False
+    if last.is_incomplete and (condition.needs_repair_check(own) or not run.request.tries_on_guest):
+        return False
     if last.result == "loss_stays" or (own.search.clones and own.search.clones.passed):
         return True
     if verification.report_of(run, patch.id).end == StepEnd.INTERRUPTED:  # it has tried nothing to the end
@@ -83,7 +85,7 @@ def _has_work(run: Run, target: Target, own: FailureHistory) -> bool:
         last.result == "failed"
         and not failure_history.rank(run.tx, patch, failure_history.tried(run.tx, patch)).versions
     ):
-        return len(target.orders.rounds) == 1 and last.updates > 0  # no update is at fault, so they get one more try
+        return last == progress.record_of(target).first and last.updates > 0  # none is at fault: one more try
     if own.search.clones is None and own.before is not None and own.search == own.before.search:
         return False  # the same try would follow
     return own.search.has_next_try or (last.result != "passed" and failure_history.has_unreached(run.tx, patch, own))
@@ -103,7 +105,7 @@ def _why_spared(search: Search) -> str:
 
 def _on_guest(run: Run, target: Target, search: Search, record: SearchRecord) -> str:
     if not run.request.tries_on_guest:  # it gets only what a clone has passed with
-        return "" if search.is_on_clones else "no_clone"
+        return "" if search.is_on_clones or not record.is_search else "no_clone"
     if search.trial and not has_way_back(run, target) and not run.request.policy.rehearse:
         return "no_snapshot"
     rounds = len(target.orders.rounds)

@@ -18,7 +18,7 @@ from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.control.rollouts.tries import clones, others, progress, snapshots
 from nanny_ops.protocol.logic import health, judge
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.search import STOPS, HeldVersion, Proof, SearchRecord, Try, TryResult
 from nanny_ops.protocol.text.clock import age_seconds
 from nanny_ops.protocol.text.plural import counted
@@ -36,12 +36,13 @@ def after_round(run: Run, target: Target) -> Target:
     breakage = verdict.breakage
     if result == "loss_stays":
         breakage = _record_lasting_loss(run, target, breakage)
-    if not record.tries and not _begins(run, target, patch, result):
+    done = _as_try(run, target, patch, result)
+    if not record.tries and not (_begins(run, target, patch, result) or done.is_incomplete):
         return target
     run.suspects = None
     if breakage and (not record.symptom or result == "loss_stays"):
         record = replace(record, symptom=replace(breakage, package="").lines())
-    record = replace(record, tries=[*record.tries, _as_try(run, target, patch, result)], stop="", detail="")
+    record = replace(record, tries=[*record.tries, done], stop="", detail="")
     if not _may_go_on(run, target, record):
         return _with_end(run, progress.with_record(target, record), "obstacle", "")
     if result == "failed" and len(record.tries) > 1 and not any(one.on_clone for one in record.tries):
@@ -59,7 +60,7 @@ def close(run: Run, target: Target, stop: str, detail: str) -> Target:
     orders = next(one for one in rounds if one.patch == decisive.order_id)
     target = replace(target, orders=replace(orders, rounds=rounds[:-1] if orders is rounds[-1] else rounds))
     target = _with_end(run, replace(target, waiting_since=None, awaited_lock=None), stop, detail)
-    if not run.request.tries_on_guest and len(rounds) == 1:
+    if not run.request.tries_on_guest and len(rounds) == 1 and progress.record_of(target).is_search:
         run.ring.searched -= 1  # its failure is in the ring's count again
     if decisive.result == "passed" and (patch := order_store.find(run.tx, orders.patch)):
         passed = replace(target, state="succeeded", outcome=patch.outcome, reason=_reason(target, patch))
@@ -75,7 +76,9 @@ def after_end(run: Run, target: Target) -> None:
     if not target.orders.rounds or run.ring.baked or rollout_verdict.of(target).level in DOWN:
         return
     snapshots.after_tries(run, target)
-    if target.state == "succeeded" and (patch := order_store.find(run.tx, target.orders.patch)):
+    if (target.state == "succeeded" or target.is_incomplete) and (
+        patch := order_store.find(run.tx, target.orders.patch)
+    ):
         version_limit.record(run, target, patch)  # a later round may have passed its patch, and failed at its reboot
         run.tested = None
 
@@ -96,7 +99,7 @@ def _record_lasting_loss(run: Run, target: Target, breakage: Breakage | None) ->
 def _reason(target: Target, patch: StoredOrder) -> str:
     """Return the reason of a target that has succeeded; that of its last patch counts only the updates of that one."""
     record = progress.record_of(target)
-    if all(one.order_id == patch.id for one in record.kept):
+    if patch.outcome not in GOOD or all(one.order_id == patch.id for one in record.kept):
         return patch.reason
     return f"{counted(record.installed, 'update')} in {counted(len(record.kept), 'patch', 'patches')}."
 
@@ -118,6 +121,8 @@ def _begins(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
 def _may_go_on(run: Run, target: Target, record: SearchRecord) -> bool:
     """Return whether the last round has left its guest in a known state, on which another can build."""
     last = record.tries[-1]
+    if record.tries[0].is_incomplete and record.is_search and not run.request.tries_on_guest:
+        return False
     if last.result == "loss_stays":
         return sum(one.result == "loss_stays" for one in record.tries) == 1
     if last.result == "passed":
@@ -129,17 +134,22 @@ def _may_go_on(run: Run, target: Target, record: SearchRecord) -> bool:
 def _result(run: Run, target: Target, verdict: TargetVerdict) -> TryResult:
     if verdict.level in PASSED:
         return "passed"
-    if target.state != "failed":  # the reboot after a repair has passed, or could not begin
+    if target.state != "failed":
+        if _end_of_patch(run, target) is not StepEnd.INCOMPLETE:
+            return "inconclusive"
         is_repaired = verification.report_of(run, target.orders.patch).end == StepEnd.INSTALLATION_REPAIRED
-        return "repaired" if is_repaired and target.step != "patch" and verdict.level not in DOWN else "inconclusive"
+        return "repaired" if is_repaired and run.request.tries_on_guest and verdict.level not in DOWN else "passed"
     end = _ending(run, target).end
     if end is StepEnd.LOSS_STAYS:
         return "loss_stays"
     if verdict.level in DOWN:
         return "inconclusive"
-    if end is StepEnd.INSTALLATION_REPAIRED:
-        return "repaired"
     return "failed" if verdict.reason(Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED) else "inconclusive"
+
+
+def _end_of_patch(run: Run, target: Target) -> StepEnd:
+    patch = order_store.find(run.tx, target.orders.patch)
+    return target_end.of(run, replace(target, step="patch"), patch).end if patch else StepEnd.FAILED
 
 
 def _ending(run: Run, target: Target) -> target_end.Ending:
@@ -152,13 +162,15 @@ def _ending(run: Run, target: Target) -> target_end.Ending:
 
 
 def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> Try:
-    refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if result == "repaired"}
+    is_kept = result in {"passed", "repaired"}
+    refused = {one.name for one in verification.report_of(run, patch.id).failed_packages() if is_kept}
     changes = failure_history.tried(run.tx, patch) if patch.spec.mode == "apply" else []
     ended_at = max(verification.ended_at(run, key) for key in replace(target.orders, rounds=()).ids())
     return Try(
         order_id=patch.id,
         result=result,
         on_clone=patch.outcome == Outcome.REHEARSAL_FAILED,
+        is_incomplete=result == "passed" and _end_of_patch(run, target) is StepEnd.INCOMPLETE,
         updates=sum(one.name not in refused for one in changes),
         seconds=age_seconds(patch.started_at or ended_at, ended_at),
         discarded_seconds=rollout_verdict.of(target).discarded_seconds,
@@ -168,8 +180,10 @@ def _as_try(run: Run, target: Target, patch: StoredOrder, result: TryResult) -> 
 def _decisive(record: SearchRecord, rounds: tuple[TargetOrders, ...]) -> Try:
     """Return the last round that has installed something; the later ones were undone, or have changed nothing."""
     ended = [done for one in rounds if (done := record.try_of(one.patch))]
-    if installing := [one for one in ended if one.result == "passed" and one.updates]:
-        return installing[-1]
+    passed = [one for one in ended if one.result == "passed"]
+    if installing := [one for one in passed if one.updates]:
+        # Only the last one knows whether updates are still left out.
+        return installing[-1] if installing[-1].is_incomplete == passed[-1].is_incomplete else passed[-1]
     failed = [one for one in ended if one.result == "failed"]
     return failed[-1] if failed and not record.kept else ended[-1]
 
@@ -181,7 +195,9 @@ def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
     patches = order_store.get_many(run.tx, [one.order_id for one in record.tries]).values()
     tried = {(one.name, one.version) for patch in patches for one in failure_history.tried(run.tx, patch)}
     versions = [*own.search.blamed, *own.search.pool]
-    if record.tries[0].result != "passed":  # what earlier runs have held has no part in this failure
+    if (
+        record.first.result != "passed" or not record.is_search
+    ):  # what earlier runs have held has no part in this failure
         versions = [version for version in versions if version in tried]
     held = [HeldVersion(name=one[0], version=one[1], proof=_proof(own, one, refused)) for one in versions]
     way_back = snapshots.way_back(run, target) if record.kept else None

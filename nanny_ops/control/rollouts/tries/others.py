@@ -31,7 +31,7 @@ def may_put_off_halt(run: Run) -> bool:
     That is safe for a canary, since later rings wait for its search, and then get only what it has passed with. For
     any other target, the failure must be within the error budget, or no target is left that a halt would spare.
     """
-    if _is_canary_ring(run) or run.ring_counts()["failed"] <= rollout_ring.bearable(run.ring):
+    if _is_canary_ring(run) or len(run.failures()) <= rollout_ring.bearable(run.ring):
         return True
     if any(ring > run.progress.ring for ring in rollout_store.counts(run.tx, run.order.id)):
         return False
@@ -58,14 +58,15 @@ def wait_reason(run: Run, target: Target, machine: Candidate) -> str:
 
     It might get the guilty version, or go without an innocent suspect.
     """
-    if not run.request.tries_on_guest or target.step != "patch" or target.orders.rounds or machine.agent is None:
+    is_searched = progress.record_of(target).is_search
+    if not run.request.tries_on_guest or target.step != "patch" or is_searched or machine.agent is None:
         return ""
     if run.searches is None:
         run.searches = _open_searches(run)
     if not run.searches:
         return ""
     unexplained = [search for search in run.searches if not search.has_passed]
-    if unexplained and run.ring_counts()["failed"] + len(unexplained) > rollout_ring.bearable(run.ring):
+    if unexplained and len(run.failures()) + len(unexplained) > rollout_ring.bearable(run.ring):
         return f"The failure of {unexplained[0].name} is not explained yet."
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
     if current is None or current.end - run.now < LAST_CALL:
@@ -80,12 +81,13 @@ def wait_reason(run: Run, target: Target, machine: Candidate) -> str:
 def _open_searches(run: Run) -> list[OpenSearch]:
     found = []
     for target in rollout_store.with_rounds(run.tx, run.progress):
-        first = order_store.find(run.tx, target.orders.rounds[0].patch)
+        record = progress.record_of(target)
+        first = order_store.find(run.tx, record.first.order_id) if record.is_search else None
         if first is None or not progress.is_open(target) or target.awaited_lock:
             continue
         versions = {(one.name, one.version) for one in failure_history.tried(run.tx, first)}
         unproven = versions - failure_history.proven(run.tx, target.team_id, versions, target.place)
-        found.append(OpenSearch(target.name, unproven, has_passed=bool(progress.record_of(target).kept)))
+        found.append(OpenSearch(target.name, unproven, has_passed=bool(record.kept)))
     return found
 
 

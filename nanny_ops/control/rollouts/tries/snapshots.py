@@ -50,7 +50,7 @@ def way_back(run: Run, target: Target) -> Snapshot | None:
             continue
         if done in record.kept or (done is None and _may_have_changed(run, order_id)):
             return row
-        if done is not None and done.is_rolled_back:
+        if done is not None and (done.is_rolled_back or done.is_incomplete):
             found = row
     return found
 

@@ -57,6 +57,8 @@ class Judgement:
     unsteady: Collection[tuple[str, str]] = ()
     #: Whether a reboot and a further watch follow, so that this one need not see services stay up.
     reboot_follows: bool = False
+    #: Whether a reboot may follow, so that jobs in progress matter although the watch is not shortened.
+    reboot_may_follow: bool = False
     #: Whether the target was rolled back, so that the old versions run again.
     is_rolled_back: bool = False
     #: Whether the target is a clone without a network.
@@ -100,7 +102,7 @@ class Judgement:
     @property
     def jobs(self) -> list[str]:
         """Return the jobs in progress that the reboot would cut off, such as ``backup.service``."""
-        if not self.reboot_follows or self.course.last is None:
+        if not (self.reboot_follows or self.reboot_may_follow) or self.course.last is None:
             return []
         return [name for name, unit in self.course.last.units.items() if unit.is_at_work]
 

@@ -159,6 +159,7 @@ class Watcher:
             context.pace.tick(),
             health_baseline.unsteady(context, baseline),
             reboot_follows=self._stage == "after" and context.journal.facts.reboot_follows,
+            reboot_may_follow=self._stage == "after" and context.journal.facts.reboot_may_follow,
             is_rolled_back=is_rolled_back,
             is_clone=context.is_clone,
             undoes_losses=context.plan.undo_losses and context.job.vmid is not None,  # a node has no way back

@@ -270,7 +270,7 @@ def test_a_canary_whose_installation_was_repaired_keeps_no_guest_from_its_update
     fleet = make("wiki", guilty="", stops_at={("shop", 2): False})
     target = night(fleet)
     assert (target.state, held(target), target.verdict.search.installed) == ("succeeded", {"shop": "installation"}, 7)
-    assert fleet.pending() == {name: ["shop"] for name in fleet.guests}
+    assert fleet.pending() == {"shop": ["shop"]}
 
 
 @pytest.mark.safeguard

@@ -1,0 +1,3 @@
+---
+bugfixes:
+  - patch role - if a hook of apt refuses some packages, as apt-listbugs does, the others are installed.

@@ -1,0 +1,52 @@
+"""How often and when an incomplete patch is repeated. Each repetition is a try, with its snapshot and its checks."""
+
+from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.rollouts import retry, verification, window
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.control.rollouts.tries import progress
+from nanny_ops.protocol.logic import incomplete
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.patch_report import PatchReport
+
+#: Repetitions after a failed download; their pauses add up to half an hour, for the sync of a mirror.
+FOR_DOWNLOAD = 5
+#: The same if a person waits for the run, or for an image, since registries count the pulls.
+BRIEFLY = 2
+
+
+def is_wanted(run: Run, target: Target, own: FailureHistory) -> bool:
+    """Return whether a target gets another try for the updates that its last one has left out."""
+    tries = [one for one in progress.record_of(target).tries if not one.on_clone]
+    if len(tries) > 1 and tries[-1].result == "failed":  # only a try without the suspect shows what is still left
+        return tries[-2].is_incomplete and bool(own.held)
+    if not tries or not tries[-1].is_incomplete or condition.needs_repair_check(own):
+        return False
+    report = verification.report_of(run, tries[-1].order_id)
+    return sum(one.is_incomplete for one in tries) <= _repetitions(run, target, report)
+
+
+def wait_reason(run: Run, target: Target) -> str:
+    """Return why a target pauses before its next try; empty if that is due."""
+    record = progress.record_of(target)
+    if target.step != "patch" or not progress.is_open(target) or record.is_search:
+        return ""
+    ended_at = verification.ended_at(run, record.tries[-1].order_id)
+    if ended_at <= run.now < ended_at + retry.pause_after(run, len(record.tries) - 1):
+        return "Its patch was incomplete, and is tried again."
+    return ""
+
+
+def _repetitions(run: Run, target: Target, report: PatchReport) -> int:
+    if report.failed_packages():  # that version is held back now
+        return 0
+    if report.protection is not None and report.protection.kind == "backup" and report.protection.ours:
+        return 1  # each try may cost another backup
+    lacks_package = report.end == StepEnd.NO_NETWORK or any(package.why == "not_fetched" for package in report.left)
+    # A repository that had failed before the run is probably gone for good.
+    lacks_index = bool(report.not_refreshed) and not rollout_store.plan_of(run.tx, target).get("doubt")
+    if lacks_package or lacks_index:
+        return BRIEFLY if window.is_run_by_hand(run.tx, run.progress) else FOR_DOWNLOAD
+    return BRIEFLY if incomplete.lacks_image(report) else 1
