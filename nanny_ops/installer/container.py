@@ -23,6 +23,13 @@ NOTE = "The control plane of nanny-ops, made by its installer."
 MEMORY = 2048
 #: Seconds until it has booted and has an address, and between two looks.
 BOOT_DEADLINE, PAUSE = 120.0, 2.0
+#: Proxmox VE disables systemd-networkd in Debian, but the first boot enables the service that waits for it. That would
+#: delay each boot and each start of the control plane by two minutes.
+_STOP_WAITING = """
+if [ "$(systemctl is-enabled systemd-networkd.service)" = disabled ]; then
+    systemctl disable --now systemd-networkd-wait-online.service
+fi
+"""
 
 
 @dataclass(frozen=True)
@@ -119,6 +126,8 @@ def start(host: Host, vmid: int) -> None:
         online = False
         with suppress(MachineError):  # it cannot be entered in the first moments
             online = any("." in address for address in inside.addresses())
+        if online:
+            inside.run("sh", "-c", _STOP_WAITING)
         if online and state in (b"running", b"degraded"):
             return
         if time.monotonic() > ends:

@@ -223,6 +223,36 @@ def test_a_failure_leaves_neither_container_nor_template(lab: Lab, monkeypatch: 
     assert (list(lab.cluster.guests), lab.cluster.storages["local"].volumes_on("pve1")) == ([101], [])
 
 
+#: A running container whose boot ends when the file ``waits`` is gone.
+BOOTING = """#!/bin/sh
+case "${0##*/} $*" in
+    "pct status"*) echo "status: running" ;;
+    "pct exec"*) shift 5; exec "$@" ;;
+    "hostname -I") echo 192.0.2.50 ;;
+    *is-system-running) if [ -e "$HOME/waits" ]; then echo "$STATE"; else echo running; fi ;;
+    *"is-enabled systemd-networkd.service") echo "$NETWORKD" ;;
+    *"disable --now systemd-networkd-wait-online.service") rm -f "$HOME/waits" ;;
+esac
+"""
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(
+    ("networkd", "state"), [("disabled", "starting"), ("disabled", "running"), ("enabled", "running")]
+)
+def test_the_container_waits_only_for_a_network_manager_that_it_uses(
+    networkd: str, state: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for name in ("pct", "hostname", "systemctl"):
+        (tmp_path / name).write_text(BOOTING)
+        (tmp_path / name).chmod(0o755)
+    (tmp_path / "waits").touch()
+    monkeypatch.setattr(container, "PAUSE", 0.0)
+    environ = {"PATH": f"{tmp_path}:{os.defpath}", "HOME": str(tmp_path), "NETWORKD": networkd, "STATE": state}
+    container.start(Host(environ), 100)
+    assert (tmp_path / "waits").exists() == (networkd == "enabled")
+
+
 def test_a_strict_umask_is_not_passed_on(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(signal, "signal", lambda *_: None)
     before = os.umask(0o077)
