@@ -34,7 +34,7 @@ class MaintenanceOptions:
     restart_containers: bool = False
     #: Allow disks on local storage to be copied to another node and back.
     with_local_disks: bool = False
-    #: Remove the snapshot of a good patch early where it keeps a guest from moving; a careful schedule has this.
+    #: Remove the snapshot of a patch early where it keeps a working guest from moving; a careful schedule has this.
     remove_snapshots: bool = False
     #: Let guests that cannot move stay; a reboot stops them, and they are started again.
     allow_downtime: bool = False
@@ -76,7 +76,7 @@ class GuestPlacement:
     method: Method
     target: str = ""
     local_disks: list[str] = field(default_factory=list)
-    #: The snapshots of good patches that are still to be removed before it moves.
+    #: The snapshots of patches that are still to be removed before it moves.
     snapshots_to_remove: list[str] = field(default_factory=list)
     #: Memory and local disks that a migration copies.
     transfer_bytes: int = 0

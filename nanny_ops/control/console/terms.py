@@ -46,7 +46,7 @@ REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": 
 ALLOWANCES = {
     "restart_containers": "Shut containers down to move them, once each way",
     "with_local_disks": "Copy local disks to the other node, and back",
-    "remove_snapshots": "Remove the snapshot of a good patch where it keeps a guest from moving",
+    "remove_snapshots": "Remove the snapshot of a patch where it keeps a working guest from moving",
     "allow_downtime": "Let guests that cannot move go down with the reboot; a single node needs this",
     "allow_quorum_loss": "Reboot one of two nodes, although the other has no quorum meanwhile",
     "ignore_services": "Let members of one service be down at the same time",

@@ -1,7 +1,7 @@
 """Snapshots of nanny-ops that keep a guest from moving: which of them a maintenance may remove, and their removal.
 
-Only the snapshot of a good patch goes, which would have expired anyway. It goes as late as possible: when the node has
-work, all gates are open, and the guest has a node to move to.
+Only a guest that works loses a snapshot. That goes as late as possible: when the node has work, all gates are open,
+and the guest has a node to move to.
 """
 
 from collections.abc import Sequence
@@ -21,11 +21,13 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import prune
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure import condition, failure_history
-from nanny_ops.control.patching.store import prune_store
+from nanny_ops.control.patching.store import patch_store, prune_store
+from nanny_ops.control.rollouts import state as rollout_state
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.drain import ClusterReading
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode
 from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.snapshot import PREFIX
 
 
@@ -41,6 +43,18 @@ def choose(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
         else:
             choice.removable[guest.vmid] = names
     return choice
+
+
+def awaits_recheck(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    """Return whether a rollout is about to recheck a patch whose snapshot is to be removed."""
+    held = [guest for guest in node.guests if guest.snapshots_to_remove]
+    rows = [row for guest in held for row in _rows(run, node, guest.vmid, guest.snapshots_to_remove)]
+    for rollout in filter(None, (_open_rollout(run.tx, row) for row in rows)):
+        progress = rollout_store.get(run.tx, rollout.id)
+        is_in_recheck = progress.state in rollout_state.ACTIVE and progress.rings[progress.ring].recheck is not None
+        if is_in_recheck or (progress.state == "running" and rollout_state.request_of(rollout).recheck_minutes):
+            return True
+    return False
 
 
 def draft(run: MaintenanceRun, node: MaintenanceNode, guest: GuestPlacement, until: datetime) -> StoredOrder | None:
@@ -103,17 +117,30 @@ def _need_of_guest(tx: Tx, row: Snapshot) -> str:
         return f"The guest may need them as its way back ({found.words})."
     if any(one.symptom.is_open and not one.is_accepted for one in history.regressions):
         return "The guest may need them as its way back (a regression is suspected)."
+    if history.is_half_installed:
+        return "The guest may need them as its way back (a package is half installed)."
+    is_settled = row.state == "rolled_back" or row.expires_at is not None or history.restored_at > row.created_at
+    if not is_settled and not _has_left_healthy(tx, row):
+        return f"{row.name} is from a patch that has not gone well, and no check has found the guest healthy since."
     return ""
 
 
-def _need_of_patch(tx: Tx, row: Snapshot, now: datetime) -> str:
-    if row.state != "kept" or row.expires_at is None:
-        return f"{row.name} is from a patch that has not gone well."
-    if patch_upgrade.keeps_snapshot(tx, row.operation_id, row.made_at or row.created_at, now):
-        return f"{row.name} is the only way back from a release upgrade."
+def _has_left_healthy(tx: Tx, row: Snapshot) -> bool:
+    report = restored(patch_store.report_of(tx, row.operation_id or "") or {})
+    return report.watch is not None and report.watch.result == "healthy" and not report.leaves_half_installed
+
+
+def _open_rollout(tx: Tx, row: Snapshot) -> StoredOrder | None:
     patch = order_store.find(tx, row.operation_id or "")
     parent = order_store.find(tx, patch.parent_id) if patch and patch.parent_id else None
-    if parent is not None and parent.status in OPEN:
+    return parent if parent is not None and parent.kind == "rollout" and parent.status in OPEN else None
+
+
+def _need_of_patch(tx: Tx, row: Snapshot, now: datetime) -> str:
+    made_at = row.made_at or row.created_at
+    if row.state != "rolled_back" and patch_upgrade.keeps_snapshot(tx, row.operation_id, made_at, now):
+        return f"{row.name} is the only way back from a release upgrade."
+    if parent := _open_rollout(tx, row):
         targets = rollout_store.targets_among(tx, parent.id, [row.target])
         if any(target.scope == row.scope and target.state in ("pending", "running") for target in targets):
             return f"{parent.id} has yet to reboot or check the guest."

@@ -281,7 +281,7 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     cluster = maintenance_plan.cluster_gates(reading, rebooting=rebooting, allow_quorum_loss=allow_loss)
     node.gates = [*cluster, *guest.update(run, node, reading), member.evaluate_gate(run, node)]
     closed = [item for item in node.gates if _stops(run, node, item)]
-    if closed and node.step == "plan" and _may_be_due_to_rollout(run, node, closed):
+    if node.step == "plan" and _awaits_rollout(run, node, closed):
         run.go(node, "plan")
         run.reason = f"{node.name}: waiting. A rollout is working in its cluster."
         run.progress.retry_at = run.now + MAX_RETRY
@@ -298,10 +298,12 @@ def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         _pass_gates(run, node, reading)
 
 
-def _may_be_due_to_rollout(run: MaintenanceRun, node: MaintenanceNode, closed: list[Gate]) -> bool:
-    """Return whether a plan may fail only for the snapshot or the clone of a patch that is still at work."""
-    if not run.request.remove_snapshots or any(item.name != "guests" for item in closed):
+def _awaits_rollout(run: MaintenanceRun, node: MaintenanceNode, closed: list[Gate]) -> bool:
+    """Return whether a plan depends on the snapshot or the clone of a patch that has no final verdict yet."""
+    if run.dry or not run.request.remove_snapshots or any(item.name != "guests" for item in closed):
         return False
+    if not closed:
+        return own_snapshots.awaits_recheck(run, node)
     agent = maintenance_order.agent_of(run, node)
     return rollout_store.is_busy(run.tx, agent.cluster_pk or agent.id)
 

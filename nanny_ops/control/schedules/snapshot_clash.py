@@ -28,7 +28,7 @@ from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 #: Coming maintenance windows that are compared; a day of the month meets most weekdays within a year.
 WINDOWS = 12
 REMOVES = (
-    "Where the snapshot of a good patch keeps a guest from moving, that snapshot is removed early. "
+    "Where the snapshot of a patch keeps a working guest from moving, that snapshot is removed early. "
     "A guest that is broken or in doubt keeps its snapshot."
 )
 
@@ -56,8 +56,8 @@ class _Clash:
 def removals(tx: Tx, shown: Schedule, now: datetime) -> list[str]:
     """Return the lines of a schedule's preview about snapshots that a maintenance removes."""
     lines = [
-        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early, if their patches have gone well and they "
-        "keep a guest from moving. No rollback to them is possible afterwards."
+        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early, where they keep a working guest from moving. "
+        "No rollback to them is possible afterwards."
         for clash in _clashes(tx, shown, now)
         if not _remedy(tx, clash)
     ]

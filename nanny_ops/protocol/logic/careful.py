@@ -55,7 +55,7 @@ WORDS = {
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
     "max_rollbacks": "the search for a guilty update in the same night",
-    "remove_snapshots": "the removal of good patches' snapshots that keep a guest from moving",
+    "remove_snapshots": "the removal of patches' snapshots that keep a working guest from moving",
     **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }
 _PLAIN: dict[str, Any] = {"rings": [], "versions": "newest", "halt_on": "outcome", "after_failure": "wait"}

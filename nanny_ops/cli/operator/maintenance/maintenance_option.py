@@ -16,7 +16,7 @@ RemoveSnapshots = Annotated[
     bool,
     typer.Option(
         "--remove-snapshots/--no-remove-snapshots",
-        help="Remove a good patch's snapshot that keeps a guest from moving.",
+        help="Remove a patch's snapshot that keeps a working guest from moving.",
         show_default=False,
         rich_help_panel=PANEL,
     ),

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import asdict, replace
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -61,9 +62,9 @@ class Week(Nodes, ScheduledFleet):
         disk = DrainDisk(volume="thin:vm-100-disk-0", storage="thin", size=GIB, shared=False, snapshots=snapshots)
         self.cluster.unusual[100] = {"kind": "lxc", "disks": [replace(disk, storage_type=storage_type)]}
 
-    def patch_guest(self) -> None:
+    def patch_guest(self, **terms: Any) -> None:
         self.machines["web1"].protection = Protection(kind="snapshot", name=SNAPSHOT, made_at=stamp(NOW), ours=True)
-        self.start(all=False, select={"vmids": [100]}, policy=PROTECTED)
+        self.start(all=False, select={"vmids": [100]}, **{"policy": PROTECTED} | terms)
         self.run(120)
         self.set_disk([SNAPSHOT])
 
@@ -172,6 +173,7 @@ def switch_off(tx: Tx) -> None:
         (with_history(damage=Damage(order_id="p", text="nginx is down.")), "needs repair"),
         (with_regression(is_weak=False), "has a regression"),
         (with_regression(is_weak=True), "a regression is suspected"),
+        (with_history(has_failed=True, is_half_installed=True), "half installed"),
         (with_row(expires_at=None), "has not gone well"),
         (with_row(state="foreign"), "No finished patch"),
         (switch_off, "snapshot_prune is off"),
@@ -183,6 +185,33 @@ def test_snapshot_that_may_be_needed_stays(week: Week, change: Callable[[Tx], No
     week.patch("pve1", **REMOVING)
     assert reason in week.after().reason
     assert week.begun("prune") == []
+
+
+@pytest.mark.parametrize(
+    ("state", "history", "outcome"),
+    [
+        pytest.param("rolled_back", {}, "ok", id="rolled back"),
+        pytest.param("kept", {"restored_at": NOW + timedelta(hours=1)}, "ok", id="repaired"),
+        pytest.param("kept", {"restored_at": NOW - timedelta(days=7)}, "blocked", id="repaired before the patch"),
+        pytest.param("rolled_back", {"loss": Damage(order_id="p", text="nginx is down.")}, "blocked", id="loss stays"),
+    ],
+)
+def test_snapshot_of_a_failed_patch_goes_once_the_guest_works(
+    week: Week, state: str, history: dict[str, Any], outcome: str
+) -> None:
+    week.patch_guest()
+    week.database.write_now(with_row(state=state, expires_at=None))
+    week.database.write_now(with_history(has_failed=True, **history))
+    week.patch("pve1", **REMOVING)
+    assert week.after().outcome == outcome
+
+
+def test_snapshot_stays_until_the_recheck_of_its_patch(week: Week) -> None:
+    week.patch_guest(policy=PROTECTED | {"probes": [{"kind": "services"}]}, recheck_minutes=10)
+    week.patch("pve1", **REMOVING)
+    week.run(400)
+    assert week.begun("prune") == []
+    assert week.after().outcome == "ok"
 
 
 def test_regression_found_after_the_plan_keeps_the_snapshot(week: Week) -> None:

@@ -81,7 +81,7 @@ options:
         type: bool
       remove_snapshots:
         description:
-          - Remove the snapshot of a good patch early where it keeps a guest from moving.
+          - Remove the snapshot of a patch early where it keeps a working guest from moving.
           - If omitted, a new careful schedule has it, and a stored one stays as it is.
         type: bool
         version_added: 0.7.0
