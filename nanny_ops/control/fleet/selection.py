@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from fnmatch import fnmatchcase
 from functools import cache
 
@@ -34,6 +34,10 @@ FAMILIES = {
 }
 #: The reasons for which a guest is left out only because of its status.
 FOR_STATUS = frozenset({"stopped", "unknown"})
+#: The values of ``updates`` that select by the result of a check.
+PENDING_UPDATES = frozenset({"security", "any"})
+#: The daily check starts no guest, so the known updates of a stopped one are outdated after this time.
+CHECK_LASTS = timedelta(days=1)
 #: Common aliases of families.
 DISTRIBUTION_ALIASES = {"rhel": "redhat", "archlinux": "arch", "opensuse": "suse"}
 
@@ -98,6 +102,8 @@ class Patching:
 
     terms: PatchTerms
     at: datetime
+    #: Whether a dry run may decide first if a stopped guest has the wanted updates.
+    checks_first: bool = False
 
 
 def choose(
@@ -115,7 +121,7 @@ def choose(
     """Return all matching targets of a team, ordered by node and VMID. Raises ValidationFailed.
 
     With ``can_wait``, a guest that is down only for a moment is a target too, as for a rollout, which waits for it.
-    So is a stopped VM whose system has yet to decide, since a rollout reads that first.
+    So is a stopped VM whose system has yet to decide, since a rollout reads that first; see also ``checks_first``.
     With ``patching``, the guests that an admin has excluded are left out.
     ``places`` narrows them down, since several clusters may have the same VMID. With ``scopes``, the agents of other
     scopes are not read, so that their hosts are left out and their guests have no agent.
@@ -126,14 +132,14 @@ def choose(
     down = cache(lambda: selection_store.down_guests(tx, team_id))
     absences = Absences(tx, team_id)
     for candidate in _candidates(tx, [team_id], wanted, unwanted, scopes=scopes):
-        is_undecided = _is_os_undecided(candidate, wanted, unwanted, patching)
-        criteria = replace(wanted, os=[]) if is_undecided else wanted
+        is_undecided = _is_os_undecided(candidate, wanted, unwanted, patching.terms if patching else None)
+        criteria = _decidable(tx, candidate, replace(wanted, os=[]) if is_undecided else wanted, patching)
         if not _matches(candidate, criteria, ranges) or (places is not None and candidate.place not in places):
             continue
         if patching is not None and (alone := _left_alone(candidate, wanted, patching)):
             found.skipped.append(alone)
             continue
-        reason = _skip_reason(tx, candidate, wanted, start_stopped=start_stopped)
+        reason = _skip_reason(tx, candidate, criteria, start_stopped=start_stopped)
         if reason and reason[0] == "stopped":
             state = down().get(candidate.place) if can_wait else None
             is_interrupted = state is not None and bool(guest_status.interruption(state))
@@ -159,6 +165,12 @@ def fits_by_os(candidate: Candidate, wanted: Select, unwanted: Select) -> bool:
     return (not wanted.os or _runs(candidate, wanted.os)) and not _runs(candidate, unwanted.os)
 
 
+def fits_by_updates(tx: Tx, team_id: str, candidate: Candidate, wanted: Select) -> bool:
+    """Return whether a target is known to have the wanted updates at this moment."""
+    pending = selection_store.pending(tx, [team_id], [candidate.place[1]]).get(candidate.place)
+    return _has_updates(replace(candidate, pending=pending), wanted.updates)
+
+
 def all_candidates(tx: Tx, team_id: str) -> list[Candidate]:
     """Return all hosts and guests of a team with their systems, but without their updates."""
     return list(_candidates(tx, [team_id], Select(os=["any"])))
@@ -171,6 +183,14 @@ def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) 
         never = _is_gone(candidate) or (candidate.guest is not None and candidate.guest.template)
         if not never and _matches(candidate, wanted, ranges) and not _matches_any(candidate, unwanted, excluded_ranges):
             yield candidate
+
+
+def may_match_once_started(
+    candidates: Iterable[Candidate], wanted: Select, unwanted: Select, terms: PatchTerms
+) -> bool:
+    """Return whether a rollout would start one of these VMs to see if the selection takes its system."""
+    undecided = (one for one in candidates if _is_os_undecided(one, wanted, unwanted, terms))
+    return any(matching(undecided, replace(wanted, os=[]), unwanted))
 
 
 def read_ahead(tx: Tx, team_id: str, targets: Sequence[Candidate]) -> None:
@@ -335,12 +355,24 @@ def _runs(candidate: Candidate, systems: Iterable[str]) -> bool:
     return not set(candidate.os).isdisjoint(DISTRIBUTION_ALIASES.get(word.lower(), word.lower()) for word in systems)
 
 
-def _is_os_undecided(candidate: Candidate, wanted: Select, unwanted: Select, patching: Patching | None) -> bool:
+def _is_os_undecided(candidate: Candidate, wanted: Select, unwanted: Select, terms: PatchTerms | None) -> bool:
     """Return whether only the start of a VM for this patch can show if the selection takes its system."""
-    if not (wanted.os or unwanted.os) or patching is None or candidate.guest is None:
+    if not (wanted.os or unwanted.os) or terms is None or candidate.guest is None:
         return False
-    is_started = patching.terms.start_stopped and candidate.guest.status == "stopped"
-    return is_started and candidate.kind == "qemu" and not patching.terms.script_id and not named(candidate.os)
+    is_started = terms.start_stopped and candidate.guest.status == "stopped"
+    return is_started and candidate.kind == "qemu" and not terms.script_id and not named(candidate.os)
+
+
+def _decidable(tx: Tx, candidate: Candidate, wanted: Select, patching: Patching | None) -> Select:
+    """Return a selection without its updates, if only the start of a guest for this patch can show them."""
+    if patching is None or not (patching.checks_first and patching.terms.start_stopped):
+        return wanted
+    if wanted.updates not in PENDING_UPDATES or candidate.guest is None or candidate.guest.status != "stopped":
+        return wanted
+    status = patch_status_store.find(tx, *candidate.place) if candidate.pending else None
+    if status is not None and status.looked_at is not None and patching.at - status.looked_at < CHECK_LASTS:
+        return wanted
+    return replace(wanted, updates="")
 
 
 def _reason_of_stopped(
@@ -381,7 +413,7 @@ def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped:
             return "stopped", f"It is {guest.status}; with start_stopped it is started for the order and stopped again."
     if candidate.agent is None:
         return "no_agent", missing_agent.explain(tx, candidate.place[0], candidate.node)
-    if wanted.updates in {"security", "any"} and candidate.pending is None:
+    if wanted.updates in PENDING_UPDATES and candidate.pending is None:
         return "unknown_updates", "Nothing is known of its updates; start a dry run."
     return None
 

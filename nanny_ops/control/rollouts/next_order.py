@@ -83,7 +83,7 @@ def _draft(run: Run, target: Target, machine: Candidate) -> StoredOrder:
 def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -> tuple[StoredOrder, TargetOrders]:
     """Return the patch of a target, or the dry run or the try on a clone that comes first; and its orders then."""
     child = _draft(run, target, machine)
-    if system_check.is_due(run, target, child):
+    if system_check.is_due(run, target, machine, child):
         return after_failure.as_check(child), replace(orders, check=child.id)
     if _follows_interruption(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), repair=True))

@@ -170,7 +170,7 @@ def _choose(tx: Tx, team_id: str, request: RolloutRequest, start: datetime) -> s
         request.select,
         request.exclude,
         start_stopped=request.policy.start_stopped,
-        patching=selection.Patching(request.policy, start),
+        patching=selection.Patching(request.policy, start, checks_first=request.continues),
         can_wait=True,
     )
 

@@ -1,6 +1,6 @@
-"""The dry run that finds the system of a stopped virtual machine, before a rollout chooses its script.
+"""The dry run that reads a stopped guest, before a rollout applies its selection and chooses the script.
 
-Proxmox VE names the system of a container, but that of a VM is known only once it has run.
+Proxmox VE names the system of a container, but that of a VM is known only once it has run. So are the updates of both.
 """
 
 from dataclasses import replace
@@ -18,25 +18,33 @@ from nanny_ops.patch_scripts.distribution import named
 from nanny_ops.protocol.operation import GOOD
 
 
-def is_due(run: Run, target: Target, patch: StoredOrder) -> bool:
+def is_due(run: Run, target: Target, machine: Candidate, patch: StoredOrder) -> bool:
     """Return whether a dry run comes first; a second one lists the updates if the guessed script has failed."""
-    return patch.request_as(PatchSpec).guesses_system or _has_guess_failed(run, target)
+    if patch.request_as(PatchSpec).guesses_system or _has_guess_failed(run, target):
+        return True
+    return _lacks_wanted_updates(run, target, machine) and not version_limit.was_checked(run, target)
 
 
 def failure(run: Run, target: Target, machine: Candidate) -> str:
-    """Return why the dry run has not found the system; empty if it has, or is still to come."""
+    """Return why the dry run has not found the system or the updates; empty if it has, or is still to come."""
     guess = _guess(run, target)
-    if guess is None or _system(run, machine):
-        return ""
-    return f"Its operating system could not be read. {guess.reason} See that it runs a guest agent, or exclude it."
+    if guess is not None and not _system(run, machine):
+        return f"Its operating system could not be read. {guess.reason} See that it runs a guest agent, or exclude it."
+    check = _check_without_updates(run, target, machine)
+    if check is not None and check.outcome not in GOOD:
+        return f"Its updates could not be read. {check.reason}"
+    return ""
 
 
 def mismatch(run: Run, target: Target, machine: Candidate) -> str:
-    """Return why the selection leaves a VM out, now that its system is known; empty if it does not.
+    """Return why the selection leaves a guest out, now that it was read; empty if it does not.
 
     That waits for the second dry run, since the VM would otherwise be listed with a failed check for good.
     """
     request = run.request
+    check = _check_without_updates(run, target, machine)
+    if check is not None and check.outcome in GOOD:
+        return "It has no security updates." if request.select.updates == "security" else "It has no updates."
     if (
         not _may_start_vm(run, target)
         or not (request.select.os or request.exclude.os)
@@ -47,6 +55,24 @@ def mismatch(run: Run, target: Target, machine: Candidate) -> str:
     if not system or selection.fits_by_os(replace(machine, system=system), request.select, request.exclude):
         return ""
     return f"It runs {system}, which the selection leaves out."
+
+
+def _lacks_wanted_updates(run: Run, target: Target, machine: Candidate) -> bool:
+    """Return whether a guest that is still unpatched has no known updates for which the selection would take it."""
+    request = run.request
+    if not (request.continues and request.policy.start_stopped and request.select.updates in selection.PENDING_UPDATES):
+        return False
+    is_unpatched = target.orders.patch in {"", target.orders.check} and not target.orders.rounds
+    if machine.guest is None or not is_unpatched:
+        return False
+    return not selection.fits_by_updates(run.tx, target.team_id, machine, request.select)
+
+
+def _check_without_updates(run: Run, target: Target, machine: Candidate) -> StoredOrder | None:
+    """Return the dry run of a guest if that had the right script, and has not shown the wanted updates."""
+    if not _lacks_wanted_updates(run, target, machine) or _has_guess_failed(run, target):
+        return None
+    return order_store.find(run.tx, target.orders.check) if version_limit.was_checked(run, target) else None
 
 
 def _may_start_vm(run: Run, target: Target) -> bool:

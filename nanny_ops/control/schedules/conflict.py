@@ -47,7 +47,7 @@ def selections(request: ScheduleRequest) -> tuple[Select, Select]:
 def check_schedule(tx: Tx, schedule: Schedule, now: datetime) -> None:
     """Raise ValidationFailed if the selection fits nothing, and Conflict with the name of another schedule."""
     targets = list(Targets(selection.all_candidates(tx, schedule.team_id)).of(schedule.definition))
-    if not targets and not _may_fit_once_started(tx, schedule, now):
+    if not targets and not may_fit_once_started(tx, schedule.team_id, schedule.definition):
         raise ValidationFailed(
             "select: no target fits. A target must match every field, and hosts need the kind 'host'; compare names "
             "and tags with 'nanny-ops guest list'.",
@@ -69,14 +69,9 @@ def check_window(tx: Tx, window: Window, changed: Occurrences, now: datetime) ->
     _check(tx, Targets([*targets.values()]), changed, others, now)
 
 
-def _may_fit_once_started(tx: Tx, schedule: Schedule, now: datetime) -> bool:
-    """Return whether a run would start a VM to see if the selection takes its system."""
-    wanted, unwanted = selections(schedule.definition)
-    patching = selection.Patching(schedule.definition.policy, now)
-    chosen = selection.choose(
-        tx, schedule.team_id, wanted, unwanted, start_stopped=True, patching=patching, can_wait=True
-    )
-    return bool(chosen.targets)
+def may_fit_once_started(tx: Tx, team_id: str, request: ScheduleRequest) -> bool:
+    """Return whether a schedule without a known target may find one among the VMs whose system was never read."""
+    return selection.may_match_once_started(selection.all_candidates(tx, team_id), *selections(request), request.policy)
 
 
 def _only_adds_blackouts(old: Occurrences, new: Occurrences) -> bool:

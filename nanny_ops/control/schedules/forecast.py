@@ -9,13 +9,14 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.patching.forecast import Forecast, Work
-from nanny_ops.control.schedules.conflict import Targets
+from nanny_ops.control.schedules.conflict import Targets, may_fit_once_started
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 
 #: Occurrences whose start is compared with the times of a policy; enough for each day of a week.
 STARTS = 7
 NO_TARGET = "No target matches its selection."
+ONLY_UNREAD = "Only stopped VMs with an unknown system may match its selection; the next run starts them to read that."
 
 
 def of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> list[str]:
@@ -31,7 +32,7 @@ def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[
     """Return the warnings of a definition whose window opens at these times."""
     selected = targets(tx, team_id, request)
     if not selected:
-        return [NO_TARGET]
+        return [ONLY_UNREAD if may_fit_once_started(tx, team_id, request) else NO_TARGET]
     selected = [target for target in selected if not left_alone.exclusion_of(target.guest, now)]
     kinds = ["drain"] if request.maintenance else []
     if request.reboot != "never":

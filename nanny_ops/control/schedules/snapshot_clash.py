@@ -56,8 +56,8 @@ class _Clash:
 def removals(tx: Tx, shown: Schedule, now: datetime) -> list[str]:
     """Return the lines of a schedule's preview about snapshots that a maintenance removes."""
     lines = [
-        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early, where they keep a working guest from moving. "
-        "No rollback to them is possible afterwards."
+        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early, where they keep a working guest "
+        "from moving. No rollback to them is possible afterwards."
         for clash in _clashes(tx, shown, now)
         if not _remedy(tx, clash)
     ]

@@ -28,7 +28,7 @@ def choose(tx: Tx, schedule: Schedule, now: datetime, *, can_wait: bool = False)
         wanted,
         unwanted,
         start_stopped=policy.start_stopped,
-        patching=selection.Patching(policy, now),
+        patching=selection.Patching(policy, now, checks_first=can_wait and schedule.definition.continues),
         can_wait=can_wait,
     )
 

@@ -165,7 +165,7 @@ def get_guests(tx: Tx, places: Collection[tuple[str, int]]) -> dict[tuple[str, i
     return tx.found_all("guest", places, read)
 
 
-def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
+def pending(tx: Tx, teams: Collection[str], targets: Collection[str] | None = None) -> dict[tuple[str, str], Pending]:
     """Return the number of pending updates by scope and target, named as in ``Upkeep``; unknown targets are omitted.
 
     A target is known if a patch order has scanned it, unless its agent was revoked or a run has failed since.
@@ -173,8 +173,10 @@ def pending(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], Pending]:
     scanned = select(upkeep.c.scope, upkeep.c.target).join(agents, agents.c.id == upkeep.c.agent_id)
     trusted = upkeep.c.team_id.in_(teams) & upkeep.c.looked_at.is_not(None) & (agents.c.status != "revoked")
     trusted &= upkeep.c.trouble_outcome.is_(None) | upkeep.c.trouble_outcome.not_in(patch_status_store.INCONCLUSIVE)
+    if targets is not None:
+        trusted &= upkeep.c.target.in_(targets)
     found = {(row.scope, row.target): NONE for row in tx.connection.execute(scanned.where(trusted))}
-    found |= patch_status_store.pending(tx, teams)
+    found |= patch_status_store.pending(tx, teams, targets=targets)
     for row in tx.connection.execute(scanned.add_columns(upkeep.c.images).where(trusted, upkeep.c.images.is_not(None))):
         found[row.scope, row.target] = replace(found[row.scope, row.target], images=row.images["pending"])
     with_applications = scanned.add_columns(upkeep.c.applications).where(trusted, upkeep.c.applications.is_not(None))

@@ -142,6 +142,12 @@ def test_a_virtual_machine_needs_the_token_for_any_patch(node: ScheduledFleet) -
     assert "virtual machine cannot be patched" in planned(node).warning
 
 
+def test_forecast_counts_on_a_vm_whose_system_was_never_read(node: ScheduledFleet) -> None:
+    node.report("web1", kind="qemu", ostype="l26", status="stopped", body={"agent": "1"})
+    node.add(select={"os": ["redhat"]}, policy=PREFER | {"start_stopped": True})
+    assert warnings(node) == [schedule_forecast.ONLY_UNREAD]
+
+
 def test_forecast_warns_when_the_selection_became_empty(node: ScheduledFleet) -> None:
     node.add(select={"names": ["web1"]})
     node.report("web1", gone_at=from_micros(1))

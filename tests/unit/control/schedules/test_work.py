@@ -38,6 +38,21 @@ def test_unknown_updates_are_not_taken_for_none(night: ScheduledFleet) -> None:
     assert "start a dry run" in night.runs()[0].reason
 
 
+def test_stopped_guest_is_checked_in_each_run_that_selects_by_updates(night: ScheduledFleet) -> None:
+    night.change_window(cron="0 3 * * mon")
+    night.report("web1", status="stopped")
+    machine = night.machines["web1"]
+    later, machine.packages = machine.packages, {}
+    policy = {"mode": "apply", "start_stopped": True}
+    night.add(select={"names": ["web1"], "updates": "any"}, policy=policy, after_failure="continue")
+    night.run(7 * DAY)
+    assert (night.begun("dry-run"), night.begun(), night.states()) == (["web1"], [], ["closed"])
+    assert "failed" not in night.told()
+    machine.packages = later
+    night.run(7 * DAY)
+    assert night.begun() == ["web1"]
+
+
 @pytest.mark.safeguard
 def test_approval_is_requested_a_day_ahead_and_again_after_an_edit(night: ScheduledFleet) -> None:
     night.change_window(cron="0 3 * * mon")
