@@ -279,7 +279,7 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
     "loss_stays": Code(
         "warning",
         "with a loss that no update caused",
-        "It has lost a function, and a rollback did not bring that back, so its updates are not the cause.",
+        "It has lost a function that a rollback did not bring back, so its updates are not the cause of that loss.",
         "Find the cause, and repair it.",
     ),
     "state_outside": Code(

@@ -25,6 +25,13 @@ def register(dialect: Dialect, implied: frozenset[str]) -> None:
     IMPLIED[dialect] = implied
 
 
+def remedy(agent: Agent) -> str:
+    """Return what to do about a missing capability, as a clause; an agent names its features only once it runs."""
+    if agent.last_seen is None and not agent.features:
+        return "it has never reported, so run 'nanny-agent status' on its node"
+    return "update it"
+
+
 def supports(agent: Agent, capability: str) -> bool:
     """Return whether an agent has a capability of this module, or a feature of ``protocol.agents.feature``."""
     # Only version 1 reports features; any that are stored for another dialect are from the agent that it replaced.

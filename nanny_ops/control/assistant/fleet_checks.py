@@ -20,7 +20,6 @@ from nanny_ops.control.fleet.fleet import MAX_ROWS
 from nanny_ops.control.fleet.storage import FULL, NO_LONGER_FULL
 from nanny_ops.control.fleet.store import snapshot_store, task_store
 from nanny_ops.control.patching import guest_disks
-from nanny_ops.control.rollouts.store import careful_store
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.protocol.agents.feature import STRICT_POLICY
 from nanny_ops.protocol.agents.policy import has_chosen_scripts
@@ -42,8 +41,6 @@ METADATA_FULL, METADATA_RELIEVED = 0.8, 0.75
 DETAIL_CAP = 900
 #: What is wrong with an object: empty if nothing is, None if that is unknown.
 Details = Mapping[Target, str | None]
-#: A careful rollout counts as a schedule for so long, since cron or a playbook may start one each month.
-CRON_DAYS = 35
 
 
 def run(view: FleetView, team_id: str) -> Iterator[Sighting]:
@@ -111,7 +108,8 @@ def _of_tool(
 
 def _missing_backups(view: FleetView, guests: list[Target]) -> Details:
     def describe(guest: Target, row: dict[str, Any]) -> str | None:
-        last = {"never": "It has no backup.", "unknown": ""}.get(
+        # The backups of a guest that was restored under another VMID stay listed under the former one.
+        last = {"never": "It has no backup under this VMID.", "unknown": ""}.get(
             row["last_backup"], f"Its last backup is from {row['last_backup']}."
         )
         if row["in_backup_job"] is False:
@@ -220,12 +218,11 @@ def _add_metadata(view: FleetView, item: Target, found: dict[Target, str | None]
 
 
 def _unscheduled(view: FleetView, team_id: str, guests: list[Target]) -> Details:
-    cover = schedule_cover.of_team(view.tx, team_id)
-    covered = cover.scheduled | careful_store.patched_since(view.tx, team_id, view.now - timedelta(days=CRON_DAYS))
+    cover = schedule_cover.with_cron(view.tx, team_id, view.now)
 
     def detail(guest: Target) -> str | None:
         system = (guest.body.get("guest_agent") or {}).get("os_id")
-        if (guest.scope, guest.order_target) in covered:
+        if (guest.scope, guest.order_target) in cover.scheduled:
             return ""
         can_be_patched = guest.is_up and (guest.kind == "lxc" or system)
         if not can_be_patched:

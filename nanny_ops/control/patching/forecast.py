@@ -12,7 +12,7 @@ from itertools import takewhile
 from typing import Literal
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.agents import policies
+from nanny_ops.control.agents import capability, policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.capability import supports
@@ -409,7 +409,7 @@ def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:
 
 def _forbidden(agent: Agent, rules: PolicyReport | None, kind: str) -> str:
     if not supports(agent, kind):
-        return f"The agent on {agent.hostname} cannot {kind}, so {WITHOUT[kind]}; update it."
+        return f"The agent on {agent.hostname} cannot {kind}, so {WITHOUT[kind]}; {capability.remedy(agent)}."
     if rules is None:
         return f"The local policy of {agent.hostname} is unknown; unless it allows {kind}, {WITHOUT[kind]}."
     if rules.operations is None or kind in rules.operations:

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from nanny_ops.control.agents import capability
 from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -102,7 +103,7 @@ def require_support(agent: Agent, options: PatchOptions, target: str) -> None:
     if missing:
         raise Conflict(
             f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot do this: "
-            f"{'; '.join(missing.values())}. Update it, or leave that out.",
+            f"{'; '.join(missing.values())}. {capability.remedy(agent).capitalize()}, or leave that out.",
             features=sorted(missing),
         )
 

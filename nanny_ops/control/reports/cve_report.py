@@ -67,7 +67,7 @@ def build(
     idle = history_store.without_changes(tx, {one.order_id for one in vulns})
     context = _Context(period.until, period.until > now, deadline.days_of(settings), acceptances, idle, teams)
     records = sorted((_record(vuln, context) for vuln in vulns), key=_urgency)
-    gaps = list(_gaps(tx, targets, teams))
+    gaps = list(_gaps(tx, targets, teams, now))
     counts = Counter(record.status for record in records)
     named = [targets[0].name if targets else records[0].name] if target_id else []
     newest, _ = audit_store.page(tx, audit_store.Filter(person.teams), 1, 0)
@@ -140,9 +140,9 @@ def _urgency(one: CveRecord) -> tuple[int, bool, int, str, str, str]:
     return STATUSES.index(one.status), not one.exploited, rank, one.cve, one.name, one.first_seen_at
 
 
-def _gaps(tx: Tx, targets: Sequence[MatchedTarget], teams: Mapping[str, str]) -> Iterator[CveGap]:
+def _gaps(tx: Tx, targets: Sequence[MatchedTarget], teams: Mapping[str, str], now: datetime) -> Iterator[CveGap]:
     """Yield what is not fully covered or in no schedule, the unknown first."""
-    scheduled = {place for team_id in teams for place in schedule_cover.of_team(tx, team_id).scheduled}
+    scheduled = {place for team_id in teams for place in schedule_cover.with_cron(tx, team_id, now).scheduled}
     for row in sorted(targets, key=lambda row: (row.coverage not in {"unknown", "not_covered"}, row.name, row.id)):
         if not (is_scheduled := (row.scope, row.target) in scheduled) or row.coverage != "covered":
             yield CveGap(

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
@@ -10,10 +10,14 @@ from nanny_ops.control.db.tables.schedule import INDEFINITELY
 from nanny_ops.control.findings import tracking
 from nanny_ops.control.fleet import left_alone, selection
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.rollouts.store import careful_store
 from nanny_ops.control.schedules.conflict import Targets
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.schedule import ScheduleRequest
+
+#: A careful rollout counts as a schedule for so long, since cron or a playbook may start one each month.
+CRON_DAYS = 35
 
 
 class Cover(NamedTuple):
@@ -34,6 +38,13 @@ def of_team(tx: Tx, team_id: str) -> Cover:
             cover.paused.update(dict.fromkeys(places, schedule.name))
         elif schedule.next_at:
             cover.scheduled.update(places)
+    return cover
+
+
+def with_cron(tx: Tx, team_id: str, now: datetime) -> Cover:
+    """Return the same as :func:`of_team`, and count the targets of recent careful rollouts as scheduled."""
+    cover = of_team(tx, team_id)
+    cover.scheduled.update(careful_store.patched_since(tx, team_id, now - timedelta(days=CRON_DAYS)))
     return cover
 
 

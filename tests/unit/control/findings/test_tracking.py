@@ -70,7 +70,7 @@ async def test_the_timer_finds_each_kind_and_resolves_what_is_gone(site: Site) -
     found = {(item.kind, item.name): item.detail for item in listed(site)}
     assert {key for key in found if key[0] != "no_schedule"} == EXPECTED
     assert found["version_drift", "alpha"] == "Proxmox VE 8.3.1 on pve3; 8.4.1 on pve1, pve2."
-    assert found["no_backup", "web2 (102)"] == "No backup job includes it. It has no backup."
+    assert found["no_backup", "web2 (102)"] == "No backup job includes it. It has no backup under this VMID."
     assert ("no_schedule", "db1 (103)") in found
     assert ("no_schedule", "legacy (106)") not in found
     site.database.write_now(lambda tx: tx.connection.execute(delete(guests).filter_by(name="web2")))

@@ -35,6 +35,7 @@ from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.rollouts.site import WATCHED, watch_all
 from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, window_request
 from tests.unit.control.sqlite_store import NOW, with_store
 
@@ -206,8 +207,17 @@ def test_snapshot_of_a_failed_patch_goes_once_the_guest_works(
     assert week.after().outcome == outcome
 
 
+def test_snapshot_without_expiry_goes_if_its_patch_has_left_the_guest_healthy(week: Week) -> None:
+    watch_all(week)
+    week.patch_guest(policy=WATCHED)
+    week.database.write_now(with_row(expires_at=None))
+    week.patch("pve1", **REMOVING)
+    assert week.after().outcome == "ok"
+
+
 def test_snapshot_stays_until_the_recheck_of_its_patch(week: Week) -> None:
-    week.patch_guest(policy=PROTECTED | {"probes": [{"kind": "services"}]}, recheck_minutes=10)
+    watch_all(week)
+    week.patch_guest(policy=WATCHED, recheck_minutes=10)
     week.patch("pve1", **REMOVING)
     week.run(400)
     assert week.begun("prune") == []

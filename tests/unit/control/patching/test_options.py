@@ -78,6 +78,12 @@ def test_option_is_rejected_if_the_agent_lacks_the_feature(asked: dict[str, Any]
     assert wrong.value.details["features"] == [feature]
 
 
+def test_agent_that_has_never_reported_is_not_called_outdated() -> None:
+    for last_seen, advice in ((None, "It has never reported"), (EPOCH, "Update it")):
+        with pytest.raises(Conflict, match=advice):
+            options.require_support(replace(OLD, last_seen=last_seen), PatchOptions(), "qemu:100")
+
+
 def test_only_non_default_options_are_stored_and_they_round_trip() -> None:
     assert options.to_stored(PatchOptions()) == {}
     asked = PatchOptions(
