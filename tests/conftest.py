@@ -1,6 +1,7 @@
 """What every test may use: a throwaway PostgreSQL server, a browser, labs, and the control plane's app."""
 
 import contextlib
+import gc
 import getpass
 import os
 import shlex
@@ -51,6 +52,8 @@ settings.register_profile(
     "unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=not FULL
 )
 settings.load_profile("unhurried")
+# With the default of 700, a tenth of the quick tests' time goes into searching the collected tests for garbage.
+gc.set_threshold(20_000)
 
 #: The variables with which a person steers the tests.
 TEST_VARIABLES = ("NANNY_TEST_", "NANNY_GOLDEN", "NANNY_ROOT")
