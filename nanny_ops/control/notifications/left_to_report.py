@@ -77,8 +77,8 @@ def _is_undone(tx: Tx, step: StoredOrder) -> bool:
         return True
     if step.kind != "patch" or patch_verdict.of(step).level in DOWN:
         return False
-    is_downgraded = patch_verdict.end_of(tx, step) is StepEnd.DOWNGRADED
-    return is_downgraded or step.outcome in {Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
+    is_repaired = patch_verdict.end_of(tx, step) in {StepEnd.DOWNGRADED, StepEnd.INSTALLATION_REPAIRED}
+    return is_repaired or step.outcome in {Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
 
 
 def _unattended_fixes(tx: Tx, team_id: str, settings: Settings, now: datetime) -> list[PackageOnTarget]:

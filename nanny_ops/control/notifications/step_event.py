@@ -104,7 +104,9 @@ def _is_incomplete(tx: Tx, rollout: StoredOrder, order: StoredOrder) -> bool:
     """Return whether a patch has only failed to install some updates; the report names those that stay out."""
     if order.outcome in GOOD or not request_of(rollout).continues:
         return False
-    return incomplete.is_incomplete(patch_verdict.facts_of(tx, order))
+    patch = patch_verdict.facts_of(tx, order)
+    # A repaired guest may yet succeed, so the end of its rollout would not tell of the version that is held.
+    return patch.end is not StepEnd.INSTALLATION_REPAIRED and incomplete.is_incomplete(patch)
 
 
 def _is_harmless_try(target: Target, order: StoredOrder) -> bool:

@@ -25,6 +25,8 @@ def is_wanted(run: Run, target: Target, own: FailureHistory) -> bool:
     if not tries or not tries[-1].is_incomplete or condition.needs_repair_check(own):
         return False
     report = verification.report_of(run, tries[-1].order_id)
+    if tries[-1].updates and not _lacks_updates(report):  # a try without work would pass, and hide what has failed
+        return False
     return sum(one.is_incomplete for one in tries) <= _repetitions(run, target, report)
 
 
@@ -37,6 +39,11 @@ def wait_reason(run: Run, target: Target) -> str:
     if ended_at <= run.now < ended_at + retry.pause_after(run, len(record.tries) - 1):
         return "Its patch was incomplete, and is tried again."
     return ""
+
+
+def _lacks_updates(report: PatchReport) -> bool:
+    lacks_package = any(package.why in {"not_fetched", "failed", "not_upgradable"} for package in report.left)
+    return lacks_package or bool(report.not_refreshed) or incomplete.lacks_image(report)
 
 
 def _repetitions(run: Run, target: Target, report: PatchReport) -> int:

@@ -97,8 +97,9 @@ def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
     site: Site, traits: dict[str, Any], heading: str, told: str
 ) -> None:
     fleet = make(site, **traits)
-    at_once, mail = night(site, fleet)
-    assert "rollback failed" not in at_once["title"] + at_once["body"]
+    *at_once, mail = night(site, fleet)
+    assert len(at_once) == (LosesByItself in traits.values())  # the report is enough for what the run has handled
+    assert not any("rollback failed" in early["title"] + early["body"] for early in at_once)
     assert "no protection" not in mail["body"]
     report = fleet.last_report()
     found, item = only_item(report, "shop")

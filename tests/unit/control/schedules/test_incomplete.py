@@ -6,7 +6,10 @@ from datetime import datetime
 import pytest
 
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.notifications import step_event
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import Interrupted, PatchReport, ProbeResult, Watch
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -71,6 +74,33 @@ def test_canary_without_a_download_steps_aside_and_is_told_once(database: Databa
     assert report.title.endswith(": 1 partly done, 2 patched")
     (item,) = report.summary[0].items
     assert "libperl. The cache answers 503." in item.lines[0]
+    assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, shop.orders["patch"])))
+
+
+def test_failure_after_a_whole_installation_is_not_hidden_by_a_repetition(database: Database, now: datetime) -> None:
+    class WithFailingScriptlet(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            if job.kind != "apply" or not found.package_list:
+                return found
+            return replace(found, success=False, outcome="partial", reason="The %post script of app failed.")
+
+    fleet = WithFailingScriptlet(database, now)
+    night(fleet)
+    assert "The %post script of app failed." in fleet.morning_report()
+
+
+def test_failed_pull_is_repeated_twice_and_fails_no_guest(database: Database, now: datetime) -> None:
+    class WithoutRegistry(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            image = ImageUpdate(project="shop", service="web", image="nginx:1", why="not_pulled")
+            return replace(found, report=replace(found.report, images=[image]))
+
+    fleet = WithoutRegistry(database, now)
+    shop = night(fleet)
+    assert (shop.state, fleet.begun("apply")) == ("succeeded", ["shop"] * 3)
+    assert shop.verdict.reason("images_left").names == ["nginx:1"]
 
 
 def test_download_that_fails_for_all_guests_costs_no_error_budget(database: Database, now: datetime) -> None:
