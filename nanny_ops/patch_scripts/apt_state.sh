@@ -111,7 +111,7 @@ check_damage() {
     sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
     if $dry_run; then return; fi
     if $repair; then
-        is_only_unconfigured || was_cut_off=true
+        is_only_unconfigured || last_configured >"$work/cut-off"
         note changed
         settle --configure -a
     elif ! is_only_unconfigured; then # else it takes the indexes to tell whether the run can go on

@@ -6,7 +6,7 @@
 # has the name and version of each package that was found unconfigured.
 #
 # nanny-ops: put-back
-may_put_back=false has_retried=false was_cut_off=false
+may_put_back=false has_retried=false
 
 # awk: whether dpkg has not finished the package of a line of "known". Pending triggers are harmless.
 # shellcheck disable=SC2016 # these are awk's
@@ -95,19 +95,23 @@ report_unfinished() {
         $1 in unfinished { print $1, $2, $3, "failed", $5 }' - "$work/changed" | notes_left
 }
 
+# Print each unfinished package with the version that dpkg has last configured; a new package has none.
+last_configured() {
+    dpkg-query -W -f='${binary:Package}\t${Config-Version}\t${Status}\n' | sed "s/^\([^$tab]*\):$native$tab/\1$tab/" |
+        awk -F '\t' "$awk_unfinished"'unfinished() { print $1 "\t" $2 }'
+}
 # The script of a package may fail only when a repair finishes an installation that was cut off. If the order has a way
 # back, exit as that installation would have, so that the package is held, and the next patch installs the others.
 stop_in_repair() {
-    $was_cut_off && { $may_put_back || $saving; } && is_only_unconfigured || return 0
+    [ -s "$work/cut-off" ] && { $may_put_back || $saving; } && is_only_unconfigured || return 0
     failed_packages "$work/settled" "$work/errors" >"$work/failed"
     [ -s "$work/failed" ] || return 0
     trouble=$(describe_cause "$work/settled" "$work/errors")
-    # dpkg remembers which version it has last configured, and that is the one to go back to.
-    newly_unfinished | while IFS="$tab" read -r name version _; do
-        printf '%s\t%s\t%s\tfailed\n' "$name" "$(dpkg-query -W -f='${Config-Version}\n' "$name" | grep . | head -n 1)" "$version"
-    done >"$work/refused"
+    newly_unfinished | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { old[$1] = $2; next }
+        { print $1, old[$1], $2, "failed" }' "$work/cut-off" - >"$work/refused"
+    # No run has reported the packages that were cut off, so they count as changes of this one.
     awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { old[$1] = $2; next }
-        $1 in old { $2 = old[$1] } $2 != ""' "$work/refused" "$work/before" >"$work/earlier"
+        $1 in old { $2 = old[$1] } $2 != ""' "$work/cut-off" "$work/before" >"$work/earlier"
     mv "$work/earlier" "$work/before"
     if restore_earlier; then
         note interrupted what "$damage" repaired: true

@@ -80,10 +80,10 @@ def test_later_runs_go_on_beside_an_excluded_package_until_a_newer_one_repairs_i
 def test_a_package_that_fails_in_the_repair_of_a_cut_off_run_is_named_and_blocks_no_other(
     guest: Root, has_earlier: bool
 ) -> None:
-    publish(guest, "vendor", [*OLD, *NEW] if has_earlier else NEW)
-    assert guest.run("dpkg --unpack /srv/vendor/pool/app_2*.deb").exit_code == 0
-    code, _, notes = guest.patch("--put-back", "--repair")
-    assert code == 100, guest.said
+    publish(guest, "vendor", [*(OLD if has_earlier else ()), *NEW, Deb("tool", "1")])
+    assert guest.run("cd /srv/vendor/pool && dpkg --unpack app_2*.deb tool_*.deb").exit_code == 0
+    code, names, notes = guest.patch("--put-back", "--repair")
+    assert (code, names) == (100, ["tool"] if has_earlier else ["app", "tool"]), guest.said
     assert [one.name for one in notes.failed] == ["app"]
     assert [(one.name, one.old_version, one.version, one.why) for one in notes.left] == [("app", "1", "2", "failed")]
     assert not notes.leaves_half_installed, "its snapshot would be no better"

@@ -22,12 +22,18 @@ _OF_END = {
 }
 
 
+def _of_end(run_result: RunResult) -> str:
+    is_repaired = run_result.end is StepEnd.INSTALLATION_REPAIRED
+    if is_repaired and run_result.done and note.read(run_result.done.stdout).report().leaves_half_installed:
+        return "A package that was half installed before this patch still is."
+    return _OF_END.get(run_result.end, "") if run_result.end else ""
+
+
 def of_job(context: JobContext, run_result: RunResult, *, restored: bool) -> str:
     """Add to a reason what is different about the target now, such as a guest that still runs."""
     facts = context.journal.facts
     words = [run_result.reason, automatic.summary(context)]
-    if run_result.end in _OF_END:
-        words.append(_OF_END[run_result.end])
+    words.append(_of_end(run_result))
     if not facts.rolled_back:
         words.append(update.summary(context))
     words.append(updater_results.summary(context))
