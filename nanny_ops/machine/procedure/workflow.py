@@ -421,6 +421,7 @@ class Workflow:
         context.journal.note(rollback_cause=Failure(failure.outcome, failure.reason))
         earlier = context.journal.ended("rollback")
         if earlier is None or earlier.outcome not in ("ok", "failed"):
+            stoppage.record(context, _output(run_result))  # the rollback's end depends on it
             context.attempt("rollback", lambda: rollback.roll_back(context))
         back = context.journal.ended("rollback")
         context.journal.note(rolled_back=bool(context.journal.facts.rolled_back))
