@@ -1,6 +1,7 @@
 """A person who gets the report of a run needs no message about what that run handles by itself.
 
-That is a harmful update which the run undoes, and the security updates which it is about to install.
+That is a harmful update which the run undoes, a release which it leaves to the admin, and the security updates which it
+is about to install.
 """
 
 from collections.abc import Iterator, Mapping
@@ -55,7 +56,7 @@ def narrow(
         is_handled = not detail["new"]
     else:
         step = rule.step_of(tx, record) if work and _sends_report(work.parent) else None
-        is_handled = step is not None and _is_undone(tx, step)
+        is_handled = step is not None and (_is_undone(tx, step) or _only_waits_for_removal(tx, step))
     return {**record, "detail": {**detail, "planned": True} if is_handled else detail}
 
 
@@ -79,6 +80,13 @@ def _is_undone(tx: Tx, step: StoredOrder) -> bool:
         return False
     is_repaired = patch_verdict.end_of(tx, step) in {StepEnd.DOWNGRADED, StepEnd.INSTALLATION_REPAIRED}
     return is_repaired or step.outcome in {Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
+
+
+def _only_waits_for_removal(tx: Tx, step: StoredOrder) -> bool:
+    if step.kind != "patch":
+        return False
+    verdict = patch_verdict.of(step)
+    return verdict.level == "warning" and verdict.reason("replacement_left") is not None
 
 
 def _unattended_fixes(tx: Tx, team_id: str, settings: Settings, now: datetime) -> list[PackageOnTarget]:
