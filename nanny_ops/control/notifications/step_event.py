@@ -49,6 +49,8 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
     end = patch_verdict.end_of(tx, order)
     if end in _DOUBTFUL or is_repair_check(tx, order):
         return True
+    if end is StepEnd.STORAGE_FULL:  # that threatens all guests on the storage, so the last attempt is news
+        return has_next_attempt(tx, order)
     # A health check is also a dry run, which may fail for a mirror that is down although the services are healthy.
     is_check = order.kind == "patch" and order.request_as(PatchSpec).dry_run_probes
     if is_check and order.outcome not in GOOD and _is_healthy(tx, order):

@@ -29,13 +29,21 @@ READING_WITHIN = timedelta(minutes=6)
 def is_allowed(run: Run, order: StoredOrder) -> bool:
     """Return whether the pauses before an order's attempt have not used up the time that a target may wait."""
     patience = timedelta(seconds=run.request.wait_seconds)
-    has_window = bool(run.progress.schedule_id or run.progress.window_id or run.request.careful)
-    if has_window and not window.is_run_by_hand(run.tx, run.progress):
+    if is_unattended(run):
         patience = max(patience, PATIENCE_AT_NIGHT)
-    elif not has_window and not order.spec.is_urgent:
+    elif not _has_window(run) and not order.spec.is_urgent:
         patience = min(patience, PATIENCE_BY_HAND)
     waited = sum((pause_after(run, attempt) for attempt in range(order.spec.attempt)), timedelta())
     return waited < patience
+
+
+def is_unattended(run: Run) -> bool:
+    """Return whether a window has started a rollout, so that nobody waits for its end."""
+    return _has_window(run) and not window.is_run_by_hand(run.tx, run.progress)
+
+
+def _has_window(run: Run) -> bool:
+    return bool(run.progress.schedule_id or run.progress.window_id or run.request.careful)
 
 
 def pause_after(run: Run, attempt: int) -> timedelta:

@@ -10,7 +10,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.spec import PatchSpec
-from nanny_ops.control.rollouts import verification
+from nanny_ops.control.rollouts import retry, verification
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import health, incomplete, step_end
@@ -43,6 +43,8 @@ def of(run: Run, target: Target, order: StoredOrder) -> Ending:
         return Ending(StepEnd.INCOMPLETE, order.outcome, order.reason)
     if own.end is StepEnd.AGENT_SILENT:  # the reboot itself may have succeeded
         return Ending(own.end, Outcome.NO_GUEST_AGENT, order.reason)
+    if own.end is StepEnd.STORAGE_FULL and not (run.request.continues and retry.is_unattended(run)):
+        return Ending(StepEnd.NO_WAY_BACK, own.outcome, own.reason)  # a person can free the room sooner
     if own.end is StepEnd.AGENT_RESTRICTED and target.step != "patch":  # it was not so before the patch
         own = Ending(StepEnd.FAILED, own.outcome, own.reason)
     if order.kind == "rollback":

@@ -35,13 +35,15 @@ _OF_ROLLBACK: dict[str, StepEnd] = {
 
 def of_patch(outcome: str, reason: str, report: PatchReport) -> StepEnd:
     """Return the end of a patch or a dry run."""
+    failed_at_preflight = any(step.name == "preflight" and step.outcome == "failed" for step in report.steps)
+    if failed_at_preflight and report.end == StepEnd.NO_WAY_BACK:
+        return StepEnd.STORAGE_FULL
     if named := _named(report.end):
         return named
     if outcome in GOOD:
         return StepEnd.DONE
     if lock_met(outcome, reason):
         return StepEnd.LOCKED
-    failed_at_preflight = any(step.name == "preflight" and step.outcome == "failed" for step in report.steps)
     if failed_at_preflight and outcome in _ABSENT:
         return _ABSENT[outcome]
     if report.end == StepEnd.FAILED_UNCHANGED:

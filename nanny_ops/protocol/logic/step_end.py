@@ -40,8 +40,10 @@ class StepEnd(StrEnum):
     NO_NETWORK = "no_network"
     #: The node lacks quorum, its API or a storage of the guest does not answer, or HA would not carry out a rollback.
     NODE_NOT_READY = "node_not_ready"
-    #: There is no room for the update or for a rollback, or a required snapshot is impossible; waiting mends neither.
+    #: The target has no room for the update, or a required snapshot is impossible; waiting mends neither.
     NO_WAY_BACK = "no_way_back"
+    #: A storage of the guest lacks room, which the removal of any snapshot may free. Agents send the end above.
+    STORAGE_FULL = "storage_full"
     #: Another process in the target held the lock of the package manager, such as unattended-upgrades.
     PACKAGES_LOCKED = "packages_locked"
     #: The job was killed before its script began, as by a restart of the node.
@@ -162,6 +164,7 @@ TABLE: dict[StepEnd, Row] = {
     StepEnd.NO_NETWORK: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NODE_NOT_READY: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NO_WAY_BACK: Row(Change.NOTHING, Next.MISS),
+    StepEnd.STORAGE_FULL: Row(Change.NOTHING, Next.RETRY),
     StepEnd.PACKAGES_LOCKED: Row(Change.NOTHING, Next.RETRY),
     StepEnd.CUT_SHORT: Row(Change.NOTHING, Next.RETRY),
     StepEnd.NEXT_BOOT_UNSAFE: Row(Change.NOTHING, Next.MISS),
