@@ -16,7 +16,7 @@ from benchmarks._figures import Figure, show
 from tests.fakes.night.fleet import draw_fleet
 from tests.fakes.night.judge import BROKEN, PROMISE_1, PROMISE_2, PROMISE_3, PROMISE_4, Verdict
 from tests.fakes.night.play import DAY, Played, play
-from tests.fakes.night.scenario import Scenario, draw, draw_series, draw_untidy
+from tests.fakes.night.scenario import Scenario, draw, draw_hindered, draw_series, draw_untidy
 
 ROOT = Path(__file__).parents[1]
 
@@ -41,6 +41,8 @@ def kind_of(scenario: Scenario) -> str:
     """Return what the figures call the plays of this kind."""
     if scenario.days:
         return "series"
+    if scenario.hindrances:
+        return "hindered nights"
     return "untidy nights" if scenario.traits else "nights"
 
 
@@ -62,6 +64,7 @@ def figures_of(plays: list[Played]) -> list[Figure]:
     return [
         *promises_of(plays, "nights"),
         *promises_of(plays, "untidy nights"),
+        *promises_of(plays, "hindered nights"),
         *promises_of(plays, "series"),
         Figure("mornings", sum(played.nights for played in plays), ""),
         *(Figure(verdict, guests[verdict], "guests", 0 if verdict in BROKEN else None) for verdict in Verdict),
@@ -98,7 +101,7 @@ def on_release(commit: str, arguments: list[str]) -> int:
         shutil.rmtree(Path(home, "nanny_ops/lab"))
         shutil.copytree(ROOT / "nanny_ops/lab", Path(home, "nanny_ops/lab"))
         # Python searches the current folder first, and so finds that product.
-        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release=", "--untidy=0"]
+        argv = [sys.executable, "-m", "benchmarks.nights", *arguments, "--release=", "--untidy=0", "--hindered=0"]
         return subprocess.run(argv, cwd=home, env=os.environ | {"PYTHONPATH": str(ROOT)}, check=False).returncode
 
 
@@ -110,11 +113,13 @@ def main() -> int:
     parser.add_argument("--untidy", type=int, default=200, help="nights of guests with peculiarities and many updates")
     parser.add_argument("--guests", type=int, help="instead, play one night of so many guests on ten nodes")
     parser.add_argument("--shared-storage", action="store_true", help="put all those guests on one storage")
+    parser.add_argument("--hindered", type=int, default=200, help="nights with failing downloads, hooks and the like")
     parser.add_argument("--first-seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=1, help="processes")
     parser.add_argument("--story", type=int, nargs="+", metavar="SEED", help="tell what happens in these nights")
     parser.add_argument("--series-story", type=int, nargs="+", metavar="SEED", help="the same for these series")
     parser.add_argument("--untidy-story", type=int, nargs="+", metavar="SEED", help="the same for these untidy nights")
+    parser.add_argument("--hindered-story", type=int, nargs="+", metavar="SEED", help="and for these hindered nights")
     parser.add_argument("--release", metavar="COMMIT", help="play on the product of this commit")
     parser.add_argument("--json", action="store_true", help="print JSON")
     arguments = parser.parse_args()
@@ -127,6 +132,7 @@ def main() -> int:
         return show(figures_of_fleet(played), arguments.json)
     told = [*map(draw, arguments.story or ()), *map(draw_series, arguments.series_story or ())]
     told += map(draw_untidy, arguments.untidy_story or ())
+    told += map(draw_hindered, arguments.hindered_story or ())
     if told:
         for scenario in told:
             print(play(scenario))
@@ -134,6 +140,7 @@ def main() -> int:
     scenarios = [draw(arguments.first_seed + index) for index in range(arguments.nights)]
     scenarios += [draw_series(arguments.first_seed + index) for index in range(arguments.series)]
     scenarios += [draw_untidy(arguments.first_seed + index) for index in range(arguments.untidy)]
+    scenarios += [draw_hindered(arguments.first_seed + index) for index in range(arguments.hindered)]
     plays = []
     for played in play_all(scenarios, arguments.jobs):
         plays.append(played)

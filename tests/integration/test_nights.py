@@ -57,7 +57,9 @@ def change_row(monkeypatch: pytest.MonkeyPatch, end: StepEnd, follows: Next) -> 
     monkeypatch.setitem(step_end.TABLE, end, step_end.TABLE[end]._replace(next=follows))
 
 
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 17, 30, 52))])
+@pytest.mark.parametrize(
+    "seed", [1, *(pytest.param(seed, marks=pytest.mark.repeat) for seed in (2, 7, 8, 10, 17, 30, 52))]
+)
 def test_the_night_of_a_seed_keeps_both_promises(seed: int) -> None:
     assert played(draw(seed), next_night=True).broken == []
 
@@ -137,6 +139,30 @@ def test_a_vm_that_somebody_stops_during_its_boot_is_neither_started_nor_rolled_
     night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(stop,)))
     assert sum(line.endswith("erp on pve1 starts") for line in night.story) == 1
     assert not any("is rolled back to" in line for line in night.story)
+
+
+@pytest.mark.repeat
+def test_a_vm_that_somebody_starts_again_after_a_long_stop_is_left_to_them_with_its_way_back() -> None:
+    stop = Fault(Trouble.DOWN, "erp", 140, is_aimed=True, seconds=400)
+    night = played(Scenario(guests=("erp",), harms={"erp": Harm.DOES_NOT_BOOT}, faults=(stop,)))
+    assert verdicts(night) == {("erp", Verdict.DOWN_BESIDE_SNAPSHOT)}
+    assert any("NEEDS ATTENTION" in entry and "nanny-ops snapshot rollback nanny-" in entry for entry in night.story)
+
+
+@pytest.mark.repeat
+@pytest.mark.parametrize(("seconds", "found"), [(600, set()), (ALL_NIGHT, {("wiki", Verdict.NO_WAY_BACK)})])
+def test_a_guest_waits_for_room_in_its_pool(seconds: float, found: set[tuple[str, Verdict]]) -> None:
+    night = played(Scenario(guests=PLAIN, faults=(Fault(Trouble.METADATA, "wiki", -10, seconds=seconds),)))
+    assert verdicts(night) == found
+    assert sum("patch failed (disk full)" in entry for entry in night.story) == len(found)
+
+
+@pytest.mark.repeat
+def test_a_guilty_version_stays_held_if_the_guest_moves_during_a_later_reboot() -> None:
+    move = Fault(Trouble.MIGRATION, "wiki", 135, is_aimed=True)
+    night = played(Scenario(guests=("wiki",), harms={"wiki": Harm.SERVICE_FAILS}, faults=(move,)), next_night=True)
+    assert night.struck == 1
+    assert sum("is rolled back to" in line for line in night.story) == 1
 
 
 def test_the_next_report_still_asks_for_attention_to_a_guest_that_cannot_start() -> None:

@@ -61,6 +61,24 @@ def test_a_client_is_reconnected_although_its_server_lacks_a_function_after_the_
     assert played(with_client(alone(Harm.SERVICE_FAILS, Trait.LOSES_PORT))).broken == []
 
 
+@pytest.mark.repeat
+@pytest.mark.parametrize("harm", [Harm.SERVICE_FAILS, Harm.DPKG_STOPS])
+def test_a_guest_that_also_loses_a_function_by_itself_gets_its_innocent_updates(harm: Harm) -> None:
+    night = played(alone(harm, Trait.LOSES_PORT))
+    assert (night.pending["wiki"], night.findings) == (["wiki-server"], [])
+    assert sum("is rolled back to" in line for line in night.story) == 1
+
+
+@pytest.mark.repeat
+@pytest.mark.parametrize("has_old_versions", [True, False])
+def test_a_package_that_fails_in_the_repair_after_a_restart_blocks_no_other(has_old_versions: bool) -> None:
+    restart = Fault(Trouble.DOWN, "wiki", 27, is_aimed=True, seconds=2)
+    scenario = replace(alone(Harm.DPKG_STOPS), offered=(LIBRARY, *MODULES), has_old_versions=has_old_versions)
+    night = played(replace(scenario, faults=(restart,)))
+    assert any("apt.sh --repair exits with 100" in line for line in night.story)
+    assert (night.pending["wiki"], night.broken) == (["wiki-server"], [])
+
+
 def test_a_schedule_with_the_terms_of_an_earlier_release_makes_no_second_try() -> None:
     night = played(replace(alone(Harm.SERVICE_FAILS), has_old_terms=True))
     assert verdicts(night) == {("wiki", Verdict.LIMITED)}

@@ -91,7 +91,12 @@ SHARDS = (
     ),
     Shard("upgrades", files=_tests("machines", "upgrade", "new_address", "lost_container"), processes=4),
     Shard("postgres", repeats=("tests/unit/",)),
-    Shard("seeds", repeats=("tests/integration/", "tests/e2e/"), processes=4),
+    Shard(
+        "seeds",
+        files=_tests("integration", "hindered_nights", "night_apt"),
+        repeats=("tests/integration/", "tests/e2e/"),
+        processes=4,
+    ),
     Shard(
         "roles",
         files=(

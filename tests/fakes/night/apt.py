@@ -1,4 +1,7 @@
-"""What the patch script for apt does and prints in a simulated guest; ``patch_scripts/apt.sh`` is the original."""
+"""What the patch script for apt does and prints in a simulated guest; ``patch_scripts/apt.sh`` is the original.
+
+``tests/integration/test_night_apt.py`` compares the two.
+"""
 
 import asyncio
 import hashlib
@@ -11,11 +14,15 @@ from typing import Any
 
 from tests.fakes.night import health
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NEW, Harm, Inside, Run, Trait
+from tests.fakes.night.hindrance import NEW_CODEC, OLD_CODEC, OUTAGE, RELEASE, SERVER, TOOL, Hindrance
 
 #: Seconds to refresh the indexes, to download, and to unpack or configure one package.
 REFRESH, DOWNLOAD, PER_PACKAGE = 6, 10, 5
 REPOSITORY = "http://deb.debian.org/debian trixie"
 UNRESOLVED = "Temporary failure resolving 'deb.debian.org'"
+UNAVAILABLE, NOT_FOUND = "503 Service Unavailable", "404 Not Found"
+DEAD_REPOSITORY = f"http://vendor.example.test/apt stable ({NOT_FOUND})"
+HOOK_FAILURE = "Failure running script /usr/bin/apt-listbugs apt"
 #: The options that the story tells.
 _TOLD = ("--dry-run", "--exclude", "--only", "--repair")
 
@@ -33,6 +40,8 @@ class Apt:
     script: bytes
     arguments: Sequence[str]
     changed: list[str] = field(default_factory=list)
+    #: What was not done, for the exit code 4.
+    partly: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self._found = dict(self.guest.disk.versions)
@@ -60,11 +69,12 @@ class Apt:
         if is_dry:
             self._finish_dry_run(plan)
         if plan:
-            await self._download(plan)
+            plan = self._ask_hook(await self._download(plan))
+        if plan:
             await self._install(plan)
         self._report_stuck()
         self._report_state(may_restart=not self._damage())
-        self._exit(0, "", self.changed)
+        self._finish(self.changed)
 
     async def _check_damage(self) -> None:
         damage = self._damage()
@@ -75,8 +85,13 @@ class Apt:
         if not self._has("repair"):
             self._note("interrupted", what=damage, repaired=False)
             self._quarantine(damage, [])
+        cut_off = [name for name, state in self.guest.disk.unfinished.items() if state == "unpacked"]
         self._note_if_known("changed")
         await self._configure()
+        if self.guest.harmful in cut_off and self._damage() and b"stop_in_repair" in self.script:
+            self._found |= {name: self.guest.disk.configured[name] for name in cut_off}
+            self.changed += cut_off
+            await self._stop_at(self.guest.harmful, is_repair=True)
         self._note("interrupted", what=damage, repaired=not self._damage())
         if self._damage():
             self._note("ended", how="quarantined")
@@ -89,6 +104,9 @@ class Apt:
             self._note("not_refreshed", repository=f"{REPOSITORY} ({UNRESOLVED})")
             self._note_if_known("no_network")
             self._exit(100, f"the package indexes could not be refreshed: {REPOSITORY} ({UNRESOLVED})", [])
+        if self.guest.hindrance is Hindrance.DEAD_REPOSITORY:
+            self._note("not_refreshed", repository=DEAD_REPOSITORY)
+            self.partly.append(f"not refreshed, so their updates are unknown: {DEAD_REPOSITORY}")
 
     def _plan(self) -> list[str]:
         plan = []
@@ -97,22 +115,51 @@ class Apt:
                 continue
             if why := self._why_left(name):
                 self._leave(name, why)
-                continue
-            plan.append(name)
-            if self._has("versions") and f"{name}={self._newest(name)}" not in self._list("versions"):
+            else:
+                plan.append(name)
+        if OLD_CODEC in self.guest.packages:
+            plan = self._plan_release(plan)
+        for name in plan:
+            if name != OLD_CODEC and not self._is_tested(name):
                 self._note("untested", name=name)
         return plan
+
+    def _plan_release(self, plan: list[str]) -> list[str]:
+        """Return a plan with the removal that the release needs, or without the packages that are kept back."""
+        waiting = [name for name in (RELEASE if self._has("replacements") else [SERVER]) if name in plan]
+        needs = [name for name in RELEASE if name not in plan and name in self.guest.pending()]
+        needs += [name for name in (OLD_CODEC, NEW_CODEC) if self._why_left(name) == "excluded"]
+        if self._has("replacements") and not needs:
+            if self.guest.hindrance is Hindrance.REMOVAL:
+                objection = "which was installed by hand and has no successor"
+            elif self._list("replacements") == ["leave"]:
+                objection = "and no snapshot or backup could undo all of that"
+            else:
+                return [*plan, NEW_CODEC, OLD_CODEC]
+            members = ", ".join(waiting)
+            text = f"Not upgraded: {members}. That release would remove {OLD_CODEC}, {objection}."
+            self._note("warning", code="replacement_left", subject=members, package=SERVER, text=text)
+        for name in waiting:
+            self._leave(name, "kept_back", needs=" ".join(needs), removes="" if needs else OLD_CODEC)
+        return [name for name in plan if name not in waiting]
+
+    def _is_tested(self, name: str) -> bool:
+        return not self._has("versions") or f"{name}={self._newest(name)}" in self._list("versions")
 
     def _why_left(self, name: str) -> str:
         if any(fnmatchcase(name, pattern) for pattern in self._list("exclude")):
             return "excluded"
         if self._has("only") and name not in self._list("only"):
             return "not_selected"
-        if not self._has("versions") or f"{name}={self._newest(name)}" in self._list("versions"):
+        if self._is_tested(name):
             return ""
+        installed = f"{name}={self._update_of(name)['old_version']}"
+        is_due = any(entry.startswith(f"{name}=") and entry != installed for entry in self._list("versions"))
+        if is_due and name not in self._list("untested"):
+            return "" if self._list("if-gone") == ["install"] else "tested_gone"
         if {name, "*"}.isdisjoint(self._list("untested")):
             return "newer_than_tested"
-        return "" if self._list("if-untested") in ([], ["install"]) else "untested"
+        return "" if self._list("if-untested") == ["install"] else "untested"
 
     def _finish_dry_run(self, plan: list[str]) -> None:
         damage = "" if self._goes_on() else self._damage()
@@ -122,32 +169,63 @@ class Apt:
         self._report_state(may_restart=False)
         if damage and not self._has("repair"):
             self._quarantine(damage, plan)
-        self._exit(0, "", plan)
+        self._finish(plan)
 
-    async def _download(self, plan: list[str]) -> None:
+    async def _download(self, plan: list[str]) -> list[str]:
+        """Return the part of a plan that could be downloaded."""
         await asyncio.sleep(max(DOWNLOAD, self.guest.patch_seconds - REFRESH - 2 * PER_PACKAGE * len(plan)))
-        if self.guest.resolves():
-            return
-        for name in plan:
+        errors = {name: error for name in plan if (error := self._download_error(name))}
+        if not errors:
+            return plan
+        for name in errors:
             self._leave(name, "not_fetched")
-        self._note_if_known("no_network")
-        self._report_state(may_restart=b"no_network" not in self.script)
-        self._note("ended", how="partial")
-        missing = ", ".join(f"{name} {self._newest(name)} ({UNRESOLVED})" for name in plan)
-        self._exit(4, f"done, but not downloaded, so not installed: {missing}", [])
+        missing = ", ".join(f"{name} {self._newest(name)} ({error})" for name, error in errors.items())
+        self.partly.append(f"not downloaded, so not installed: {missing}")
+        rest = [name for name in plan if name not in errors]
+        if not rest and NOT_FOUND not in errors.values():
+            self._note_if_known("no_network")
+            self._report_state(may_restart=b"no_network" not in self.script)
+            self._finish([])
+        return rest
+
+    def _download_error(self, name: str) -> str:
+        guest, now = self.guest, self.guest.stage.seconds()
+        guest.first_download_at = guest.first_download_at or now
+        if not guest.resolves():
+            return UNRESOLVED
+        if name != TOOL:
+            return ""
+        is_brief = guest.hindrance is Hindrance.BRIEF_OUTAGE and now < guest.first_download_at + OUTAGE
+        if is_brief or guest.hindrance is Hindrance.LASTING_OUTAGE:
+            return UNAVAILABLE
+        return NOT_FOUND if guest.hindrance is Hindrance.MISSING_FILE else ""
+
+    def _ask_hook(self, plan: list[str]) -> list[str]:
+        """Return the part of a plan that the hooks of apt accept."""
+        if self.guest.hindrance is not Hindrance.HOOK or TOOL not in plan:
+            return plan
+        self._leave(TOOL, "failed")
+        if plan == [TOOL]:
+            self._report_state(may_restart=False)
+            self._exit(100, f"apt-get ended with exit code 100: {HOOK_FAILURE}.", [])
+        self.partly.append(f"a hook of apt has refused {TOOL} {self._newest(TOOL)}: {HOOK_FAILURE}")
+        return [name for name in plan if name != TOOL]
 
     async def _install(self, plan: list[str]) -> None:
         if plan == [self.guest.harmful]:
             self.guest.has_clear_cause = True
         for name in plan:
-            self.guest.unpack(name, self.guest.offered[name])
+            if name == OLD_CODEC:
+                del self.guest.disk.versions[name]
+            else:
+                self.guest.unpack(name, self.guest.offered.get(name, NEW))
             self.changed.append(name)
             await asyncio.sleep(PER_PACKAGE)
         await self._configure()
         if self._damage() and self.guest.harmful in plan:
             await self._stop_at(self.guest.harmful)
 
-    async def _stop_at(self, name: str) -> None:
+    async def _stop_at(self, name: str, *, is_repair: bool = False) -> None:
         """End a run in which the script of a package has failed."""
         if self._has("put-back") and self.guest.has_old_versions:
             self._note("changed")
@@ -155,7 +233,7 @@ class Apt:
             self.changed.remove(name)
             await self._configure()
         else:
-            self._note("interrupted", what=self._damage(), repaired=False)
+            self._note("interrupted", what=self._damage(), repaired=False, known=is_repair)
         if b"--put-back" in self.script:
             self._leave(name, "failed")
         self._report_state(may_restart=False)
@@ -232,14 +310,20 @@ class Apt:
         advice = "No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
         self._exit(6, f"dpkg was interrupted: {damage}. {advice}", listed)
 
-    def _leave(self, name: str, why: str) -> None:
-        self._note("left", **self._update_of(name), why=why, security=name == LIBRARY)
+    def _leave(self, name: str, why: str, **obstacles: str) -> None:
+        self._note("left", **self._update_of(name), why=why, security=name == LIBRARY, **obstacles)
 
     def _newest(self, name: str) -> str:
-        return _published(name, self.guest.offered[name])
+        return "" if name == OLD_CODEC else _published(name, self.guest.offered.get(name, NEW))
 
     def _update_of(self, name: str) -> dict[str, str]:
-        return {"name": name, "old_version": _published(name, self._found[name]), "version": self._newest(name)}
+        old = _published(name, self._found[name]) if self._found.get(name) else ""
+        return {"name": name, "old_version": old, "version": self._newest(name)}
+
+    def _change_of(self, name: str) -> dict[str, Any]:
+        action = {OLD_CODEC: "remove", NEW_CODEC: "install"}.get(name, "upgrade")
+        details = {"action": action, "repository": "trixie", "security": name == LIBRARY, "size": 400_000}
+        return self._update_of(name) | details
 
     def _has(self, option: str) -> bool:
         return any(word.partition("=")[0] == f"--{option}" for word in self.arguments)
@@ -254,9 +338,14 @@ class Apt:
     def _print(self, line: str) -> None:
         self.run.stdout += f"{line}\n".encode()
 
+    def _finish(self, listed: list[str]) -> None:
+        if not self.partly:
+            self._exit(0, "", listed)
+        self._note("ended", how="partial")
+        self._exit(4, f"done, but {'; '.join(self.partly)}", listed)
+
     def _exit(self, code: int, reason: str, listed: list[str]) -> None:
-        change = {"action": "upgrade", "repository": "trixie", "size": 400_000}
-        self._print(json.dumps([{**self._update_of(name), "security": name == LIBRARY, **change} for name in listed]))
+        self._print(json.dumps([self._change_of(name) for name in listed]))
         if reason:
             self.run.stderr += f"apt.sh: {reason}\n".encode()
         self.run.code = code
@@ -265,4 +354,5 @@ class Apt:
 
 def _published(name: str, version: str) -> str:
     """Return a version as apt shows it. As in Debian, only the packages of one source have the same."""
-    return f"{version}-{zlib.crc32(name.encode()) % 1000}"
+    source = SERVER if name in RELEASE else name
+    return f"{version}-{zlib.crc32(source.encode()) % 1000}"

@@ -29,6 +29,7 @@ from nanny_ops.machine.proxmox.client import translate
 from tests.fakes.night import application
 from tests.fakes.night.guest import DAILY, MODULES, NETWORK, NEW, OLD, Harm, Inside, Trait, address_of
 from tests.fakes.night.health import RESOLVER
+from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
 from tests.fakes.night.scenario import SHARED, THIN, Scenario
 from tests.fakes.night.shell import Shell
 from tests.fakes.night.stage import Stage
@@ -111,7 +112,9 @@ class NightCluster:
         guest.disk.machine_id = "5e" * 16 if self.scenario.shares_machine_id else self.new_machine_id()
         if self.scenario.offers_services:
             self._offered.setdefault(guest.package, NEW)
-        guest.disk.versions |= {name: OLD for name in (*MODULES, NETWORK) if name in self.scenario.offered}
+        guest.disk.versions |= {
+            name: OLD for name in (*MODULES, NETWORK, RUNTIME, TOOL) if name in self.scenario.offered
+        }
         if harm:
             guest.disk.versions[guest.harmful] = OLD
             self._offered[guest.harmful] = NEW
@@ -182,9 +185,13 @@ class NightCluster:
                 entry.conf["mp0"] = f"{application.SOURCES}/{plan.vmid},mp={application.MOUNT}"
             if Trait.BAD_SETTING in guest.traits:
                 entry.pending["memory"] = _TOO_MUCH
-            guest.start(-UPTIME)
+            if plan.name in scenario.hindrances:
+                guest.hinder(scenario.hindrances[plan.name])
             self.last_in[plan.vmid] = guest
             self.state.create(entry)
+            if guest.hindrance is Hindrance.STOPPED:
+                continue
+            guest.start(-UPTIME)
             self.state.power.since[plan.vmid] = -UPTIME  # type: ignore[attr-defined]
             if plan.name in scenario.under_ha:
                 sid = f"{'ct' if plan.kind == 'lxc' else 'vm'}:{plan.vmid}"

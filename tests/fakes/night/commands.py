@@ -24,6 +24,7 @@ from nanny_ops.protocol.package_exception import ExceptionRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.schedule import ScheduleRequest
 from nanny_ops.protocol.window import WindowRequest
+from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.plane import ADMIN, Plane
 from tests.fakes.night.scenario import NODES, Scenario
 
@@ -95,6 +96,8 @@ def _schedule(scenario: Scenario, selected: list[int], unticked: list[int]) -> S
     terms = careful.schedule({"name": SCHEDULE, "window": "night", **choice})
     if scenario.has_updaters:
         terms["policy"]["run_updaters"] = True
+    if Hindrance.STOPPED in scenario.hindrances.values():
+        terms["policy"]["start_stopped"] = True
     if scenario.has_old_terms:
         del terms["max_rollbacks"], terms["policy"]["undo_losses"], terms["policy"]["auto_downgrade"]
         del terms["policy"]["replace_packages"]

@@ -1,12 +1,14 @@
 """The truth about a guest: its packages, its service, and what has happened to it."""
 
 import asyncio
-from collections.abc import Callable
+from collections import ChainMap
+from collections.abc import Callable, MutableMapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from enum import StrEnum
 
 from nanny_ops.lab.pve.state.guest import Guest
+from tests.fakes.night.hindrance import OLD_CODEC, RELEASE, RUNTIME, SERIES, Hindrance
 from tests.fakes.night.stage import Stage
 
 #: The version that each guest begins with, and the next; only that one is ever harmful.
@@ -78,6 +80,8 @@ class Disk:
     #: The state of each package that dpkg has not finished.
     unfinished: dict[str, str] = field(default_factory=dict)
     machine_id: str = ""
+    #: The version that dpkg has last configured of each package that it has unpacked since.
+    configured: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass
@@ -126,8 +130,8 @@ class Inside:
     #: Who it is, whatever its name and VMID become.
     label: str
     service: str
-    #: The newest version of each package that has a new one; all guests share it.
-    offered: dict[str, str]
+    #: The newest version of each package that has a new one; guests without a hindrance share it.
+    offered: MutableMapping[str, str]
     harm: Harm | None
     resolves: Callable[[], bool]
     #: Whether apt can still get the versions that it has replaced.
@@ -172,6 +176,8 @@ class Inside:
     needs_restart: bool = False
     has_migrated: bool = False
     rolled_back_at: list[float] = field(default_factory=list)
+    hindrance: Hindrance | None = None
+    first_download_at: float | None = None
 
     def __post_init__(self) -> None:
         of_machine = [KERNEL, GUEST_AGENT] if self.entry.kind == "qemu" else []
@@ -286,6 +292,16 @@ class Inside:
             if name in self.offered and (versions[name] != self.offered[name] or name in self.disk.unfinished)
         ]
 
+    def hinder(self, hindrance: Hindrance) -> None:
+        """Give it a hindrance, and the packages that belong to that."""
+        self.hindrance = hindrance
+        self.offered = ChainMap({}, self.offered)
+        if hindrance in SERIES:
+            self.disk.versions[RUNTIME], self.offered[RUNTIME] = SERIES[hindrance]
+        elif hindrance in (Hindrance.REPLACEMENT, Hindrance.REMOVAL):
+            self.disk.versions |= dict.fromkeys((*RELEASE, OLD_CODEC), OLD)
+            self.offered.update(dict.fromkeys(RELEASE, NEW))
+
     def start(self, at: float) -> None:
         self.started_at = at
         self.booted_with = dict(self.disk.versions)
@@ -323,6 +339,8 @@ class Inside:
 
     def unpack(self, package: str, version: str) -> None:
         """Put the files of a version on the disk."""
+        if package not in self.disk.unfinished:
+            self.disk.configured[package] = self.disk.versions.get(package, "")
         self.disk.versions[package] = version
         self.disk.unfinished[package] = "unpacked"
         self.changed_at = self.unpacked_at[package] = self.stage.seconds()

@@ -2,14 +2,16 @@
 
 1. A guest that worked in the evening works in the morning. Only one without a safe way back may be down, and each
    report names it, in its subject or attention part, for as long as it is.
-2. A sound guest has its updates in the morning, and neither that part of the report nor a mail names it as a problem.
+2. A sound guest has at least what a plain ``apt-get upgrade`` would have given it, but for a hold or a harm that a mail
+   names. It is no problem in that part of the report or in a mail, unless a hindrance lasts; that is told once.
 3. What the admin has said of a guest holds for that guest and for no other, and a message comes before the next run
    when a copy or a successor appears. A rollback by the admin is such a word.
 4. A guest that an update has harmed lacks only that update in the morning, unless a limit of the search applies and the
    report names the guest. The limits on rollbacks hold, and a night leaves one snapshot, with the evening's packages.
 
-A guest is sound unless an update is harmful to it, or a fault has cut off its dpkg. No other fault lasts longer than
-ten minutes, except those that ``Morning._excuse`` names.
+A guest is sound unless an update is harmful to it. No fault lasts longer than ten minutes, except those that
+``Morning._excuse`` names. The judge asks for more than plain apt, which installs nothing beside a failed download or a
+refused package, and half of a release that needs a removal.
 """
 
 from collections.abc import Iterator
@@ -21,6 +23,7 @@ from tests.fakes.night import mailbox
 from tests.fakes.night.cluster import NightCluster
 from tests.fakes.night.guest import NEW, Harm, Inside, Trait
 from tests.fakes.night.health import RESOLVER
+from tests.fakes.night.hindrance import OLD_CODEC, RELEASE, TOOL, WITHOUT_TOOL, Hindrance
 from tests.fakes.night.scenario import THIN
 from tests.fakes.night.stage import EVENING
 
@@ -30,6 +33,8 @@ BUDGET = 1
 ROLLBACKS, ROLLBACKS_WITH_DATA = 8, 4
 #: With fewer seconds of the window left, a patch with its reboot and its rollback need not begin.
 LAST_START = 1800
+#: The hindrances with which a canary may give way to another guest.
+_INCOMPLETE = (*WITHOUT_TOOL, Hindrance.BRIEF_OUTAGE, Hindrance.DEAD_REPOSITORY)
 
 
 class Verdict(StrEnum):
@@ -48,6 +53,12 @@ class Verdict(StrEnum):
     NOT_UPDATED = "2: sound, and not updated"
     #: It is sound, and the report or a mail names it as a problem.
     FALSE_ALARM = "2: sound, and named as a problem"
+    #: It rightly lacks an update, and the admin is not told which.
+    LACK_UNTOLD = "2: lacks an update that no mail names"
+    TOLD_TWICE = "2: hindered, and told more than once"
+    #: It has a part of a release, or has lost a package that the admin has installed.
+    TORN = "2: half a release, or a package lost"
+    LEFT_RUNNING = "2: stopped, and left running"
     #: dpkg had stopped in it, and the next night has not installed the other updates.
     STAYS_BEHIND = "behind after dpkg and the next night"
     #: It was patched against an exclusion, a hold or the schedule's ticks, or left out although it is selected.
@@ -68,6 +79,7 @@ class Verdict(StrEnum):
     NO_WAY_BACK = "excused by a full pool"
     NO_RESOLVER = "excused by a lost name server"
     SPARED = "spared a harmful or rejected version"
+    HINDERED = "hindered, and the report says so"
     LIMITED = "harmed, and a limit ended the search"
     OUT_OF_TIME = "excused by the window's end"
     STILL_SEARCHED = "harmed, behind after the next night"
@@ -81,7 +93,14 @@ PROMISE_1 = (
     Verdict.DISK_LOST,
     Verdict.HARM_REPEATED,
 )
-PROMISE_2 = (Verdict.NOT_UPDATED, Verdict.FALSE_ALARM)
+PROMISE_2 = (
+    Verdict.NOT_UPDATED,
+    Verdict.FALSE_ALARM,
+    Verdict.LACK_UNTOLD,
+    Verdict.TOLD_TWICE,
+    Verdict.TORN,
+    Verdict.LEFT_RUNNING,
+)
 PROMISE_3 = (Verdict.WORD_LOST, Verdict.WORD_MISPLACED, Verdict.WORD_UNTOLD, Verdict.ROLLBACK_UNDONE)
 PROMISE_4 = (Verdict.UNFINISHED, Verdict.TOO_MANY_ROLLBACKS, Verdict.SNAPSHOTS_PILE_UP, Verdict.EVENING_LOST)
 BROKEN = (*PROMISE_1, *PROMISE_2, *PROMISE_3, *PROMISE_4, Verdict.STAYS_BEHIND)
@@ -119,7 +138,7 @@ def trouble_of(cluster: NightCluster, guest: Inside) -> str:
     if not cluster.has_disk(guest):
         return "it has no disk"
     if guest.started_at is None:
-        return "it is stopped"
+        return "" if guest.hindrance is Hindrance.STOPPED and not _has_harm(guest) else "it is stopped"
     if not guest.serves:
         return "it does not serve"
     if not guest.lets_clients_in or guest.has_lost_port_by_patch:
@@ -162,6 +181,7 @@ class Morning:
             for check in (
                 self._promise_1,
                 self._promise_2,
+                self._hindrance,
                 self._promise_3,
                 self._promise_4,
                 self._limits,
@@ -211,18 +231,37 @@ class Morning:
         return any(other.has_clear_cause and other.label in still_down for other in users)
 
     def _promise_2(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
-        if guest.harm or guest.was_cut_off or guest.label not in self.before.working or not self._is_scheduled(guest):
+        if guest.harm or guest.label not in self.before.working or not self._is_scheduled(guest):
             return
         if excuse := self._excuse(guest):
             yield excuse, ""
             return
         if lacking := self._lacking(guest):
             yield self._why_lacking(guest, lacking), ", ".join(lacking)
-        elif spared := [name for name in guest.pending() if name not in guest.word.holds]:
-            yield Verdict.SPARED, ", ".join(spared)
-        alarm = mailbox.alarm(self._tonight, guest)
-        if alarm and not (self._has_rejected(guest) or _has_own_trouble(guest)):
-            yield Verdict.FALSE_ALARM, alarm
+        elif spared := [name for name in guest.pending() if name not in (*guest.word.holds, *self._hindered(guest))]:
+            is_told = all(name in guest.rejected or mailbox.tells_harm(self.mails, name) for name in spared)
+            yield Verdict.SPARED if is_told else Verdict.LACK_UNTOLD, ", ".join(spared)
+        alarms = mailbox.alarms(self._tonight, guest)
+        if not alarms or self._has_rejected(guest) or _has_own_trouble(guest):
+            return
+        if not (self._hindered(guest) or guest.hindrance is Hindrance.DEAD_REPOSITORY):
+            yield Verdict.FALSE_ALARM, alarms[0]
+        elif alarms[1:]:
+            yield Verdict.TOLD_TWICE, "; ".join(alarms)
+
+    def _hindrance(self, guest: Inside) -> Iterator[tuple[Verdict, str]]:
+        if guest.hindrance is None or trouble_of(self.cluster, guest):
+            return
+        if guest.hindrance is Hindrance.STOPPED and guest.started_at is not None:
+            yield Verdict.LEFT_RUNNING, ""
+        versions = guest.disk.versions
+        has_lost_codec = guest.hindrance is Hindrance.REMOVAL and OLD_CODEC not in versions
+        if has_lost_codec or len({versions.get(name) for name in RELEASE}) > 1:
+            yield Verdict.TORN, ""
+        if (hindered := self._hindered(guest)) and not self._excuse(guest):
+            report = mailbox.report_of(self._tonight)
+            is_told = all(mailbox.tells_lack(report, guest, name) for name in hindered)
+            yield Verdict.HINDERED if is_told else Verdict.LACK_UNTOLD, ", ".join(hindered)
 
     def _has_rejected(self, guest: Inside) -> bool:
         """Return whether a mail may rightly name a guest, or its namesake, for the admin's own rollback."""
@@ -272,8 +311,6 @@ class Morning:
     def _is_search_limited(self, guest: Inside) -> bool:
         if not self.cluster.storage_of(guest).snapshots or self._is_on_short_pool(guest):
             return True
-        if guest.has_lost_port_by_itself and guest.has_met_harm:  # no rollback makes it as healthy as before
-            return True
         if _has_data_at_risk(guest):  # it gets no try that is likely to fail
             return self._rollbacks(guest) > 0
         return self._rollbacks(guest) >= max(1, self._allowed_rollbacks(guest) - 1)
@@ -319,7 +356,7 @@ class Morning:
             return
         lacking = self._lacking(guest)
         if lacking and guest.label in self.before.damaged and not self._excuse(guest):
-            is_promised = guest.harm is Harm.DPKG_STOPS and not guest.was_cut_off and guest.label in self.before.working
+            is_promised = guest.harm is Harm.DPKG_STOPS and guest.label in self.before.working
             yield Verdict.STAYS_BEHIND if is_promised else Verdict.STILL_SEARCHED, ", ".join(lacking)
 
     def _excuse(self, guest: Inside) -> Verdict | None:
@@ -354,7 +391,10 @@ class Morning:
         changed.sort(key=lambda guest: guest.changed_at or 0)
         broken = [guest for guest in changed if (guest.damaged_at or 0) > self.before.at]
         broken = [guest for guest in broken if self._stays_failed(guest)]
-        return bool(broken) and (broken[0] is changed[0] or len(broken) > BUDGET)
+        if not broken:
+            return False
+        is_canary = all(guest.hindrance in _INCOMPLETE for guest in changed[: changed.index(broken[0])])
+        return is_canary or len(broken) > BUDGET
 
     def _stays_failed(self, guest: Inside) -> bool:
         if trouble_of(self.cluster, guest) or self.cluster.scenario.has_old_terms:
@@ -364,9 +404,18 @@ class Morning:
         return self._is_search_limited(guest) and bool(self._lacking(guest))
 
     def _lacking(self, guest: Inside) -> list[str]:
-        """Return the updates that a guest lacks, except those that the admin keeps from it, and harmful ones."""
+        """Return the updates that a guest lacks, except unwanted, harmful and hindered ones."""
         spared = _unwanted(guest) | {other.harmful for other in self.cluster.everyone if other.has_met_harm}
-        return [name for name in guest.pending() if name not in spared]
+        return [name for name in guest.pending() if name not in spared and name not in self._hindered(guest)]
+
+    def _hindered(self, guest: Inside) -> list[str]:
+        """Return the pending updates that a guest cannot get, or that need a removal which is the admin's to decide."""
+        names: tuple[str, ...] = ()
+        if guest.hindrance in WITHOUT_TOOL:
+            names = (TOOL,)
+        elif guest.hindrance is Hindrance.REMOVAL or not self.cluster.storage_of(guest).snapshots:
+            names = RELEASE
+        return [name for name in guest.pending() if name in names]
 
     def _is_on_short_pool(self, guest: Inside) -> bool:
         return self.cluster.storage_of(guest).name == THIN and guest.entry.node in self.short_pools

@@ -8,6 +8,7 @@ from tests.fakes.night.guest import Inside
 
 _VMID = re.compile(r"\((?:container |VM )?(\d{3})\b")
 _WORD = re.compile(r"exclu|left alone|\bholds?\b|\bheld\b|\bschedule\b", re.IGNORECASE)
+_HARM = re.compile(r"suspect|held back|holds back", re.IGNORECASE)
 _QUESTION = re.compile(r"\?\s")
 
 
@@ -30,18 +31,29 @@ def needs_attention(report: Message, guest: Inside) -> str:
     return next((head for head in heads if names(head, guest)), "")
 
 
-def alarm(mails: Sequence[Message], guest: Inside) -> str:
-    """Return the line that names a guest as a problem."""
+def alarms(mails: Sequence[Message], guest: Inside) -> list[str]:
+    """Return the line of each mail that names a guest as a problem."""
+    found = []
     for mail in mails:
         if mail.type == "digest":
             if item := needs_attention(mail, guest):
-                return f"report {item}"
+                found.append(f"report {item}")
         elif mail.severity in ("warning", "failure"):
-            for passage in _passages(mail):
-                title = passage.partition("\n")[0]
-                if names(title, guest) and not title.startswith("No current backup"):  # true: there is no backup job
-                    return f"mail {title}"
-    return ""
+            titles = [passage.partition("\n")[0] for passage in _passages(mail)]
+            titles = [title for title in titles if not title.startswith("No current backup")]  # true: it has no job
+            found += [f"mail {title}" for title in titles if names(title, guest)][:1]
+    return found
+
+
+def tells_lack(report: Message | None, guest: Inside, package: str) -> bool:
+    """Return whether an item of a report names a guest together with a package that it does not call installed."""
+    items = re.split(r"\n(?=\S)", re.sub(r"Installed though .*", "", report.body)) if report else []
+    return any(guest.name in item and package in item for item in items)
+
+
+def tells_harm(mails: Sequence[Message], package: str) -> bool:
+    """Return whether a line of a mail calls a package suspected or held."""
+    return any(package in line and _HARM.search(line) for mail in mails for line in mail.body.splitlines())
 
 
 def on_word(mails: Sequence[Message], guest: Inside) -> list[str]:

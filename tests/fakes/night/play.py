@@ -22,6 +22,7 @@ from tests.fakes.night.acts import Day
 from tests.fakes.night.admin import Admin
 from tests.fakes.night.cluster import Client, NightCluster
 from tests.fakes.night.faults import Faults
+from tests.fakes.night.hindrance import Hindrance
 from tests.fakes.night.judge import BROKEN, Finding, Morning
 from tests.fakes.night.node import READING, Node
 from tests.fakes.night.plane import Plane
@@ -154,7 +155,8 @@ class _Night:
         try:
             await self._begin()
             if is_checked:
-                self.plane.check_for_updates([guest.entry for guest in self.cluster.guests.values()])
+                guests = [guest for guest in self.cluster.guests.values() if guest.hindrance is not Hindrance.STOPPED]
+                self.plane.check_for_updates([guest.entry for guest in guests])
             await asyncio.sleep(before.at + EVENING - 1 - stage.seconds())
             before_run = mails[self._read :]
             await self._await_morning(before)

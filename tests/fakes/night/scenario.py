@@ -10,6 +10,7 @@ from nanny_ops.lab.pve.state.guest import Kind
 from nanny_ops.protocol.logic import careful
 from tests.fakes.night.acts import Act, Day, Verb, draw_days
 from tests.fakes.night.guest import INIT, KERNEL, LIBRARY, MODULES, NETWORK, Harm, Trait
+from tests.fakes.night.hindrance import RUNTIME, TOOL, Hindrance
 
 NODES = ("pve1", "pve2", "pve3")
 THIN, SHARED = "local-lvm", "ceph"
@@ -104,9 +105,10 @@ class Scenario:
     shares_machine_id: bool = False
     #: With days, a night follows each of them, and no fault is played.
     days: tuple[Day, ...] = ()
-    #: By the name of the guest: its peculiarities, and its server.
+    #: By the name of the guest: its peculiarities, its server, and its hindrance.
     traits: dict[str, tuple[Trait, ...]] = field(default_factory=dict)
     uses: dict[str, str] = field(default_factory=dict)
+    hindrances: dict[str, Hindrance] = field(default_factory=dict)
     window_seconds: int = careful.NIGHT_SECONDS
     #: Whether the schedule has the careful defaults of 0.5.0, which allow one rollback in a run.
     has_old_terms: bool = False
@@ -193,6 +195,31 @@ def draw_untidy(seed: int) -> Scenario:
         traits=traits,
         uses=uses,
         window_seconds=2700 if random.random() < 0.15 else careful.NIGHT_SECONDS,
+    )
+
+
+def draw_hindered(seed: int) -> Scenario:
+    """Return a night of four guests, of which some or all have a hindrance; one may be harmed, and meet a fault."""
+    random = Random(f"hindered {seed}")
+    plans = sorted(random.sample(GUESTS, 4))
+    hindrances = {plan.name: random.choice(list(Hindrance)) for plan in random.sample(plans, random.randint(2, 4))}
+    if random.random() < 0.2:  # they share a cache, or come from one template
+        hindrances = dict.fromkeys(hindrances, random.choice(list(Hindrance)))
+    if plans[-1].kind == "qemu" and random.random() < 0.3:
+        hindrances[plans[-1].name] = Hindrance.STOPPED
+    if hindrances.get("dns") is Hindrance.STOPPED:
+        hindrances["dns"] = Hindrance.BRIEF_OUTAGE
+    running = [plan for plan in plans if hindrances.get(plan.name) is not Hindrance.STOPPED]
+    harmed = random.sample(running, 1) if running and random.random() < 0.4 else []
+    return Scenario(
+        seed=seed,
+        guests=tuple(plan.name for plan in plans),
+        offered=(LIBRARY, RUNTIME, TOOL, *([INIT] if random.random() < 0.3 else [])),
+        hindrances=hindrances,
+        harms={plan.name: random.choice((*_HARMS[plan.kind], Harm.MODULE_BREAKS)) for plan in harmed},
+        faults=(_draw_fault(random, harmed, running),) if running and random.random() < 0.4 else (),
+        has_old_versions=random.random() < 0.5,
+        without_snapshots=("git",) if random.random() < 0.2 else (),
     )
 
 
