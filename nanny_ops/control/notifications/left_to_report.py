@@ -56,7 +56,7 @@ def narrow(
         is_handled = not detail["new"]
     else:
         step = rule.step_of(tx, record) if work and _sends_report(work.parent) else None
-        is_handled = step is not None and (_is_undone(tx, step) or _only_waits_for_removal(tx, step))
+        is_handled = step is not None and (_is_undone(tx, step) or _only_waits_for_removal(step))
     return {**record, "detail": {**detail, "planned": True} if is_handled else detail}
 
 
@@ -82,7 +82,7 @@ def _is_undone(tx: Tx, step: StoredOrder) -> bool:
     return is_repaired or step.outcome in {Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED}
 
 
-def _only_waits_for_removal(tx: Tx, step: StoredOrder) -> bool:
+def _only_waits_for_removal(step: StoredOrder) -> bool:
     if step.kind != "patch":
         return False
     verdict = patch_verdict.of(step)

@@ -46,6 +46,11 @@ def is_taken_up(tx: Tx, order: StoredOrder) -> bool:
         return True
     if target is not None and target.state == "failed" and target.order_id == order.id:
         return False
+    return _is_followed_up(tx, order)
+
+
+def _is_followed_up(tx: Tx, order: StoredOrder) -> bool:
+    """Return whether a rollout goes on from the end of an order with a check or another attempt."""
     end = patch_verdict.end_of(tx, order)
     if end in _DOUBTFUL or is_repair_check(tx, order):
         return True
