@@ -45,6 +45,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_plan.sh"
 . "${0%/*}/apt_removal.sh"
 . "${0%/*}/apt_replacement.sh"
+. "${0%/*}/apt_blocked.sh"
 . "${0%/*}/apt_overwrite.sh"
 . "${0%/*}/apt_install.sh"
 . "${0%/*}/apt_hook.sh"
@@ -142,6 +143,7 @@ meant "$only" >"$work/only"
 : >"$work/asking" # packages that would ask about a configuration file and are held back for it
 : >"$work/barred" # name, version, why: what could not be fetched or unpacked in this run; "failed" where it was dpkg
 : >"$work/stuck"
+: >"$work/blocked"
 : >"$work/used-sets" # of saved packages; this run does not remove them
 : >"$work/versions"
 prepare_limit
@@ -205,6 +207,7 @@ done
 
 report_left
 report_replacements
+report_blocked_releases
 readable <"$work/plan"
 if [ -s "$work/plan" ]; then
     report_node_risks "$work/plan"

@@ -9,6 +9,7 @@
 write_preferences() {
     cat "$work/exclude" "$work/asking" >"$work/pinned"
     [ ! -f "$work/waiting" ] || cat "$work/waiting" >>"$work/pinned"
+    [ ! -s "$work/blocked" ] || awk '{ print "=" $1 }' "$work/blocked" >>"$work/pinned"
     {
         if [ -s "$work/pinned" ] || [ -s "$work/barred" ] || [ -s "$work/withheld" ]; then own_pins; fi
         if [ -r "$preferences" ]; then echo && cat "$preferences"; fi
@@ -43,6 +44,8 @@ write_configuration() {
         echo 'APT::Update::Error-Mode "any";'
         echo 'Dpkg::Options { "--force-confdef"; "--force-confold"; };'
         echo 'Dpkg::Use-Pty "false";'
+        # With these settings of the target, a replacement would also delete data, and packages that it does not replace.
+        [ -z "${replacements:-}" ] || echo 'APT::Get::Purge "false"; APT::Get::AutomaticRemove "false";'
         # What is excluded is not removed either.
         sed 's/^=//; s/:.*//; s/[.+]/[&]/g; s/[*]/.*/g; s/?/./g; s/.*/APT::NeverAutoRemove { "^&$"; };/' "$work/exclude"
         echo "APT::NeverAutoRemove { \"^($products)\$\"; };"

@@ -58,6 +58,7 @@ simulate_all() {
 }
 
 plan() {
+    : >"$work/blocked"
     decide_replacements
     plan_upgrades
 }
@@ -82,7 +83,10 @@ plan_upgrades() {
         simulated "$work/simulation" >"$work/unneeded"
     fi
     choose
-    choose_replacements || { plan_upgrades; return; }
+    if leave_blocked_releases || ! choose_replacements; then
+        plan_upgrades
+        return
+    fi
     : >"$work/plan"
     : >"$work/further"
     : >"$work/simulation"

@@ -2,7 +2,8 @@
 # Judge whether an update may remove a package while nobody is watching.
 
 # The successor of a database server starts empty, or converts the data for good.
-database_servers='postgresql-[0-9].*|(mariadb|mysql|percona|mongodb|redis|valkey|clickhouse)(-.*)?-server(-.*)?|influxdb[0-9]*|elasticsearch|opensearch'
+database_servers='(.*-)?postgresql-[0-9].*|(mariadb|mysql|percona|mongodb|redis|valkey|clickhouse|firebird|rabbitmq|etcd)[0-9.]*(-.*)?-server(-.*)?'
+database_servers="$database_servers|(influxdb|elasticsearch|opensearch|couchdb|cassandra|neo4j|arangodb)[0-9]*(-core|-oss|-enterprise)?"
 
 # Print the records of apt-cache for the versions that a plan installs.
 records_of() { # plan
@@ -10,13 +11,30 @@ records_of() { # plan
     remembered apt-cache -c "$work/plain.conf" show $(awk -F '\t' '$3 != "" { print $1 "=" $3 }' "$1") </dev/null 2>/dev/null
 }
 
-# Print the removed packages that have a successor: a package of the plan that replaces or provides them, or a new one
-# whose name differs only in its numbers.
+# Print the removed packages that have a successor in the plan. That is a package which provides or replaces them; but an
+# installed one that replaces only older versions may just take over a file. Names that differ only in their numbers may
+# be those of two programs, as x264 and x265. So such a new package has to conflict with the old one, or a package that
+# the plan changes has to have needed the old one.
 succeeded() { # plan
-    records_of "$1" | awk -F '\t' "$awk_bare"'function unnumbered(name) { name = bare(name); gsub(/t64$|[0-9.]/, "", name); return name }
-        FILENAME == ARGV[1] { if ($3 == "") removed[$1] = 1; else if ($2 == "") added[unnumbered($1)] = 1; next }
-        /^(Replaces|Provides): / { for (i = split($0, word, /[ ,]+/); i > 1; i--) taken[bare(word[i])] = 1 }
-        END { for (name in removed) if ((bare(name) in taken) || (unnumbered(name) in added)) print name }' "$1" -
+    records_of "$1" | awk -F '\t' "$awk_bare"'function unnumbered(name) { gsub(/t64$|[0-9.]/, "", name); return name }
+        FILENAME == ARGV[1] {
+            name = bare($1); changed[name] = 1
+            if ($3 == "") removed[$1] = name; else if ($2 == "") is_new[name] = added[unnumbered(name)] = 1
+            next
+        }
+        /^Package: / { package = substr($0, 10) }
+        !(package in changed) || !/^[A-Za-z-]+: / { next }
+        {
+            for (i = split(substr($0, index($0, " ") + 1), relation, / *[,|] */); i > 0; i--) {
+                name = relation[i]; sub(/[ :(].*/, "", name)
+                if (FILENAME == ARGV[2]) { if (/^(Pre-Depends|Depends|Recommends):/) related[name] = 1 }
+                else if (/^(Conflicts|Breaks):/ && unnumbered(name) == unnumbered(package)) related[name] = 1
+                else if (/^Provides:/ || /^Replaces:/ && ((package in is_new) || !index(relation[i], "("))) taken[name] = 1
+            }
+        }
+        END {
+            for (full in removed) { name = removed[full]; if ((name in taken) || (name in related) && (unnumbered(name) in added)) print full }
+        }' "$1" "$status" -
 }
 
 # Print the files that processes have mapped, opened or named in their arguments, and the files of their units.

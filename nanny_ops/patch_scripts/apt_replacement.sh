@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # A replacement is a group of updates that belong to one release of a program, and that apt can install only by removing
-# a package. With --replacements each is installed as a whole, or left as a whole:
+# a package, or only if they are named. With --replacements each is installed as a whole, or left as a whole:
 #
 #   install  those whose removals apt_removal.sh accepts
 #   leave    none, since the target has no way back
@@ -87,7 +87,7 @@ find_replacements() {
         awk -F '\t' -v lead="$lead" '$1 == lead ""' "$work/groups" | cut -f 2- >"$replacement/members"
         # shellcheck disable=SC2046 # names and versions hold no blanks
         without_limits install $(cut -f 1,3 "$replacement/members" | tr '\t' '=') >"$replacement/unlimited"
-        [ -n "$(removals_in "$replacement/unlimited")" ] || rm -r "$replacement"
+        [ -s "$replacement/unlimited" ] || rm -r "$replacement"
     done
 }
 
@@ -161,7 +161,8 @@ choose_replacements() {
         ' "$work/accepted" - && return
     set -- "$work"/replacements/*/accepted
     replacement=${1%/*}
-    leave_replacement "$(removals_in "$replacement/unlimited" | head -n 5 | join ', '), and conflicts with other updates of this patch"
+    lost_packages=$(removals_in "$replacement/unlimited" | head -n 5 | join ', ')
+    leave_replacement "${lost_packages:+$lost_packages, and conflicts with other updates of this patch}"
     return 1
 }
 
@@ -191,10 +192,13 @@ obstacles_of_replacements() {
         awk -F '\t' -v OFS='\t' -v needs="$needs" -v removes="$removes" '{ print $1, needs, removes }' "$replacement/members"
     done
 }
+first_members() {
+    awk 'NR <= 5; END { if (NR > 5) print "and " NR - 5 " more" }' | join ', '
+}
 report_replacements() {
     for replacement in "$work"/replacements/*; do
         [ -s "$replacement/waits" ] || continue
-        members=$(cut -f 1 "$replacement/members" | awk 'NR <= 5; END { if (NR > 5) print "and " NR - 5 " more" }' | join ', ')
+        members=$(cut -f 1 "$replacement/members" | first_members)
         caution replacement_left "$members" "${replacement##*/}" "Not upgraded: $members. That release would remove $(cat "$replacement/waits")."
     done
 }

@@ -45,7 +45,7 @@ needed_and_left() { # package, its plan: print the other updates of that plan wh
 with_obstacles() {
     [ -s "$work/left" ] || return 0
     mkdir -p "$work/none"
-    obstacles_of_replacements >"$work/explained"
+    obstacles_of_replacements | cat - "$work/blocked" >"$work/explained"
     awk -F '\t' 'FILENAME == ARGV[1] { explained[$1] = 1; next } $4 == "kept_back" && !($1 in explained) { print ($5 != "true"), $1, $3 }
     ' "$work/explained" "$work/left" | sort | head -n 10 |
         while read -r _ name version; do

@@ -92,7 +92,7 @@ class Caution:
 
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
-    #: next_boot; not_saved; replacement_left; or old_kernels.
+    #: next_boot; not_saved; replacement_left; release_blocked; or old_kernels.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import TROUBLE, WHY_NOT_UPDATED, as_package
@@ -42,7 +43,10 @@ SENTENCES = {
     "unrehearsed_left": "Left, since its clone did not get that version: {names}.",
     "too_new": "Left until the minimum age is reached: {names}.",
     "images_held": "Images held back: {names}.",
+    "needs_removal": "Kept back, since a package would be removed: {names}. A program may now be only partly updated.",
+    "removal_commands": "If you agree to the removal, run {names}.",
     # These, with old_kernels, are the codes of the script's cautions.
+    "release_blocked": "Left until apt can install the whole release: {names}.",
     "major_version": "New major version: {names}.",
     "overwritten": "Local changes were overwritten: {names}.",
     "not_saved": "Not saved for a downgrade: {names}.",
@@ -105,6 +109,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
         "to_restart": [] if rebooted else report.to_restart(),
         "changed": report.changed_services(lost=False),
         "untested_installed": list(report.untested),
+        "needs_removal": needing_removal(report),
         "conffiles": list(report.conffiles),
     }
     for caution in report.cautions:

@@ -20,6 +20,7 @@ from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
+from nanny_ops.protocol.logic.waiting_updates import removal_command
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.patch_report import restored
 from nanny_ops.protocol.report import ReportTarget
@@ -218,6 +219,8 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
     report, search = restored(details.get(newest, {})), _verdict(facts).search
     held = [one.name for one in search.held] if search else []
     noted = notes.of(report, rebooted=rebooted, rechecked=rechecked, explained=held) if is_kept else {}
+    if kept_back := noted.get("needs_removal"):
+        noted["removal_commands"] = [f"'{removal_command(kept_back, facts.target.partition(':')[2], facts.name)}'"]
     noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
     if _verdict(facts).has_lasting_loss:  # its last check has compared it with a state that had the loss
         noted.pop("checked", None)

@@ -30,6 +30,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.protocol.agents.feature import VERSIONS
 from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.logic import step_end
+from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK
 from nanny_ops.protocol.patch_order import VersionLimit
 from nanny_ops.protocol.patch_report import LEFT_BY_LIMIT, restored
 
@@ -202,6 +203,9 @@ def _of_canaries(run: Run, target: Target, found: Installed | None, pending: Seq
     offers = _offers(run, target, list(chosen.values()))
     if offers is None and not tested.agrees_with(packages, {name: row.candidate for name, row in chosen.items()}):
         return None
+    may_replace = run.request.policy.replace_packages and any(row.left_because == KEPT_BACK for row in pending)
+    if offers is None and may_replace and limit.if_untested != "install":
+        return None  # a plain check does not list the successors, which would so count as untested
     new = {*chosen, *tested.added} - {package.name for package in packages}
     versions: set[str] = set()
     untested = {package.name for package in packages if not tested.has(package)}

@@ -1,8 +1,9 @@
 """The updates that a package manager keeps back only because other packages stay as they are."""
 
+import shlex
 from collections.abc import Collection, Sequence
 
-from nanny_ops.protocol.patch_report import RemainingPackage
+from nanny_ops.protocol.patch_report import REPLACEMENT_LEFT, PatchReport, RemainingPackage
 
 KEPT_BACK = "kept_back"
 
@@ -17,6 +18,20 @@ def waiting_for(held: Collection[str], left: Sequence[RemainingPackage]) -> set[
         if waiting <= staying:
             return staying - set(held)
         staying |= waiting
+
+
+def needing_removal(report: PatchReport) -> list[str]:
+    """Return the updates that a patch has left only because they remove a package, unless it has warned of them."""
+    if report.cautions_of(REPLACEMENT_LEFT):
+        return []
+    held = {package.name for package in report.left if package.why in ("held", "excluded", "exception")}
+    return [package.name for package in report.left if package.needs_only_removal and held.isdisjoint(package.removes)]
+
+
+def removal_command(names: Sequence[str], vmid: int | str | None, host: str) -> str:
+    """Return the command that installs such updates on a guest, or else on the host."""
+    target = [str(vmid)] if vmid else [host, "--host"]
+    return shlex.join(["nanny-ops", "patch", *target, "--dist-upgrade", "--only", ",".join(names)])
 
 
 def _waits(package: RemainingPackage, staying: set[str], steps: set[tuple[str, str]]) -> bool:

@@ -33,3 +33,23 @@ def test_a_replacement_waits_comes_and_goes_back_as_a_whole(guest: Root) -> None
     assert shell(guest, "cat /opt/codec") == "7"
     assert [guest.version(name) for name in ("media", "media-web", "tls")] == ["10", "10", "3-2"]
     assert "codec8" in {note["name"] for note in notes_in(guest.printed, "saved")}
+
+
+def test_a_blocked_release_is_named_and_a_replacement_purges_nothing(guest: Root) -> None:
+    install(guest, *(Package(name, "1") for name in ("media", "media-web", "app", "codec7", "unneeded")))
+    shell(guest, "apt-mark auto unneeded")
+    (guest.path / "etc/apt/apt.conf.d/99tidy").write_text('APT::Get { Purge "true"; AutomaticRemove "true"; };\n')
+    (guest.path / "srv/data").touch()
+    postrm = guest.path / "var/lib/dpkg/info/codec7.postrm"
+    postrm.write_text('#!/bin/sh\n[ "$1" != purge ] || rm /srv/data\n')
+    postrm.chmod(0o755)
+    app = Package("app", "2", fields="Conflicts: codec7\nReplaces: codec7\n")
+    publish(guest, "vendor", [app, Package("media", "12", depends="absent"), Package("media-web", "12")])
+
+    code, changed, notes = guest.patch("--replacements=install")
+    assert (code, sorted(changed)) == (0, ["app", "codec7"]), guest.said
+    assert (guest.path / "srv/data").exists()
+    assert {one.name: one.needs for one in notes.left} == {"media": ["absent"], "media-web": ["media"]}
+    assert ("release_blocked", "media (needs absent) with media-web") in [
+        (one.code, one.subject) for one in notes.cautions
+    ]

@@ -22,6 +22,7 @@ OFFERED = {"media": "Depends: media-web, coder", "media-web": "", "tls": ""}
 OFFERED["coder"] = "Conflicts: codec7\nReplaces: codec7"
 NO_SUCCESSOR = OFFERED | {"coder": "Conflicts: codec7"}
 WHOLE = "+coder -codec7 media media-web tls"
+HOLD = "sed -i '/^Package: {}$/,/^$/s/install ok/hold ok/' installed"
 AUTOMATIC = "echo codec7 >auto; printf '%s\\n' /proc /lib/codec /lib/systemd/system/codec@.service >info/codec7.list"
 
 
@@ -39,7 +40,7 @@ def plan(work: Path, state: str, installed: dict[str, str], offered: dict[str, s
         ("autoremove=true view_lost=true", WHOLE),
         ("echo tls >exclude", "+coder -codec7 media media-web"),
         *((f"echo {name} >exclude", "tls") for name in ("media", "media-web", "coder", "codec7")),
-        *((f"sed -i '/^Package: {name}$/,/^$/s/install ok/hold ok/' installed", "tls") for name in ("media", "codec7")),
+        *((HOLD.format(name), "tls") for name in ("media", "codec7")),
         ("printf 'coder\\t2\\tnot found\\n' >barred", "tls"),
         ("only_given=true; echo tls >only", "tls"),
         ("security_only=true fixes=,tls", "tls"),
@@ -104,3 +105,45 @@ def test_a_transitional_package_needs_no_way_back(tmp_path: Path) -> None:
 def test_no_order_removes_an_essential_package(tmp_path: Path) -> None:
     steps, _ = plan(tmp_path, "replacements=named", INSTALLED | {"codec7": "Essential: yes"}, OFFERED)
     assert "-codec7" not in steps
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "steps"),
+    [
+        ("", "Breaks: x264 (<< 2)\nReplaces: x264 (<< 2)", ""),
+        ("", "Conflicts: x264\nReplaces: other (<< 2), x264", "-x264 app"),
+        ("", "Conflicts: x264\nDepends: x265", ""),
+        ("Depends: x264", "Conflicts: x264\nDepends: x265", "+x265 -x264 app"),
+    ],
+)
+def test_a_moved_file_or_a_similar_name_alone_makes_no_successor(
+    tmp_path: Path, old: str, new: str, steps: str
+) -> None:
+    assert plan(tmp_path, "", {"app": old, "x264": ""}, {"app": new, "x265": ""})[0] == steps
+
+
+BLOCKED = {"media": "Depends: media-web, media-codec (>= 2)", "media-web": "", "media-codec": "", "tls": ""}
+
+
+@pytest.mark.parametrize(
+    ("state", "steps"),
+    [
+        ("sed -i '/^Package: media-codec$/,/^$/d' Packages", "tls"),
+        (HOLD.format("media-codec"), "tls"),
+        ("echo media-codec >exclude", "tls"),
+        ("limited=true; printf '%s=2\\n' media media-web tls >tested", "tls"),
+        ("echo media-codec >exclude; replacements=", "media-web tls"),
+        ("echo media-codec >exclude; fixes=,media-web", "media-web tls"),
+        ("echo media-codec >exclude; sed -i 's/ 2/ 1-1/' Packages", "media-web tls"),
+        (HOLD.format("media"), "media-codec media-web tls"),
+    ],
+)
+def test_a_new_release_waits_as_a_whole_for_a_dependency(tmp_path: Path, state: str, steps: str) -> None:
+    own_version = "sed -i '/^Package: media-codec$/,/^$/s/^Version: 2/Version: 7/' Packages"
+    assert plan(tmp_path, f"{own_version}; {state}", dict.fromkeys(BLOCKED, ""), BLOCKED) == (steps, "")
+
+
+def test_a_recommendation_that_cannot_be_met_blocks_no_release(tmp_path: Path) -> None:
+    installed = INSTALLED | {"media": "Recommends: codec7"}
+    offered = {"media": "Recommends: codec7 (>= 2)", "media-web": ""}
+    assert plan(tmp_path, "", installed, offered) == ("media media-web", "")

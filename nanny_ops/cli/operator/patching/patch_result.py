@@ -5,6 +5,7 @@ from dataclasses import asdict, dataclass
 
 from nanny_ops.cli.operator.patching.patch_view import advice
 from nanny_ops.cli.terminal.table import print_lines, shortened, show
+from nanny_ops.protocol.logic.waiting_updates import needing_removal, removal_command
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPLACEMENT_LEFT, REPOSITORY_MISSING, PatchReport
@@ -56,6 +57,7 @@ def show_ending(ending: Ending) -> None:
         details += _changes(order)
     if order is not None and order.report is not None and order.outcome in GOOD:
         details += _left(order.report, ending.verdict)
+        details += _removals(order, order.report)
     if order is not None and ending.outcome != Outcome.ROLLED_BACK:
         details += _cautions(order, details)
         details += _applications_left(order)
@@ -208,6 +210,17 @@ def _left(report: PatchReport, verdict: TargetVerdict | None) -> list[str]:
         if package.name not in said
     ]
     return [f"Left: {first_of(left, NAMED)}"] if left else []
+
+
+def _removals(order: PatchOperation, report: PatchReport) -> list[str]:
+    """Return the lines on updates that were left since they remove a package."""
+    if not (names := needing_removal(report)):
+        return []
+    removed = sorted({name for package in report.left if package.name in names for name in package.removes})
+    return [
+        f"The update of {first_of(names, NAMED)} would remove {first_of(removed, NAMED)}. If you agree, run:",
+        removal_command(names, order.vmid, order.agent_id),
+    ]
 
 
 def _cautions(order: PatchOperation, said: Sequence[str]) -> list[str]:

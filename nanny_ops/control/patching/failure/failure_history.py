@@ -531,13 +531,18 @@ def _after_downgrade(tx: Tx, own: FailureHistory, patch: StoredOrder, verdict: T
     """Return a history that also holds the versions whose downgrade has repaired the target during its patch."""
     (report,) = _reports(tx, patch, ())
     guilty = [(one.name, one.version) for one in report.mended_by()]
+    replacements = [
+        [(one.name, one.version) for one in update.packages if one.is_upgrade]
+        for update in report.downgraded
+        if not all(one.is_upgrade for one in update.packages)
+    ]
     return replace(
         own,
         broken_at=patch.finished_at or patch.created_at,
         broke_clone=False,
         harm=None if own.damage else Harm.of(patch.id, verdict),
         units=list(dict.fromkeys([*_units([report]), *own.units]))[:MAX_UNITS],
-        search=own.search.blaming(guilty),
+        search=own.search.blaming(guilty, replacements),
         allowed=[version for version in own.allowed if version not in guilty],
         released=[version for version in own.released if version not in guilty],
     )

@@ -25,6 +25,11 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
 
     One that ``is_stored`` with an order has to stay true after a try has proven or cleared the suspect.
     """
+    groups = [item.search.group_of(version) for item in broken if not item.broke_clone]
+    if groups and all(len(group) > 1 for group in groups):
+        others = join_names([name for name, _ in groups[0] if name != version[0]])
+        names = [item.name for item in broken if not item.broke_clone]
+        return f"comes only together with {others}, and one of them has broken {join_names(names)}"
     proven = [item for item in broken if version in item.guilty]
     if names := [item.name for item in proven if version not in item.guilty_on_clone]:
         return f"is proven on a clone to have broken {join_names(names)}"

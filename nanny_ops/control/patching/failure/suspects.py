@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable
 from datetime import datetime
 from functools import cached_property
 
+from nanny_ops.control.advisories.version import is_older
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import patch_status_store
@@ -88,6 +89,7 @@ class Suspects:
         held -= {version for version in self.doubtful if version[0] in own.delayed}
         held.update(own.held)
         held.difference_update(own.allowed)
+        held -= {version for version in held & self._inseparable if self._may_be_fixed(place, version)}
         return [version for version in versions if version in held and not first_match(version[0], self._included)]
 
     def charge(self, place: Place, version: Version, *, is_stored: bool = False) -> str:
@@ -167,6 +169,22 @@ class Suspects:
             elif item.has_work:
                 found += [version for version in own if version[0] == name]
         return found
+
+    def _may_be_fixed(self, place: Place, version: Version) -> bool:
+        """Return whether a version has failed only in groups of which a target is now offered a newer member."""
+        offers = {row.name: row.candidate for row in self._pending.get(place, ())}
+        return (
+            all(
+                version not in history.undone
+                and any(is_older("deb", old, offers.get(name, old)) for name, old in history.search.group_of(version))
+                for history in self.versions[version]
+            )
+            and offers.get(version[0]) == version[1]
+        )
+
+    @cached_property
+    def _inseparable(self) -> set[Version]:
+        return {one for history in self.histories.values() for group in history.search.inseparable for one in group}
 
     def _found_at(self, version: Version) -> datetime:
         return max(history.found_at(version) for history in self.versions[version])

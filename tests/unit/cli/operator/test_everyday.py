@@ -95,6 +95,16 @@ ENDINGS: dict[str, tuple[dict[str, Any], str, str]] = {
   2 other updates: shop, tzdata
   Left: nginx (held)""",
     ),
+    "kept back": (
+        {"reported": {"left": [RemainingPackage(name="media", why="kept_back", removes=["codec7"])]}},
+        "",
+        """\
+110 shop on n1: patched.
+  1 security fix: openssl
+  Left: media (kept back)
+  The update of media would remove codec7. If you agree, run:
+  nanny-ops patch 110 --dist-upgrade --only media""",
+    ),
     "dry run": (
         {"packages": THREE},
         "--dry-run",

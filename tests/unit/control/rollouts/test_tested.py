@@ -159,3 +159,9 @@ def test_a_guest_that_agrees_with_the_canary_gets_no_further_check(site: Site) -
     site.check(test=Guest("22.1", "22.5"), db=Guest("22.0", "22.5"))
     site.night()
     assert site.sim.begun("dry-run").count("db") == 1
+
+
+def test_a_kept_back_release_is_checked_for_its_successors_if_untested_packages_are_left(site: Site) -> None:
+    site.check(test=Guest("2", "2"), db=Guest("1", "1", leaves=("2", "kept_back")))
+    site.night(if_untested="skip", policy={"mode": "apply", "replace_packages": True})
+    assert site.sim.begun("dry-run").count("db") == 2

@@ -60,6 +60,8 @@ class Search:
     #: Versions that stay held until they are replaced or released, and those of them that tries have proven guilty.
     found: list[Version] = field(default_factory=list)
     proven: list[Version] = field(default_factory=list)
+    #: Groups of found versions from several sources that can only be installed together. Any of them may be the cause.
+    inseparable: list[list[Version]] = field(default_factory=list)
     #: Proven versions that a user has released. Their proof counts again if they are found again.
     once_proven: list[Version] = field(default_factory=list)
     #: Former leads, without which the target has failed too. They may be a second cause, so they wait for a pass.
@@ -136,6 +138,10 @@ class Search:
             return version not in self.doubted
         return version in self._pooled and self.has_given_up
 
+    def group_of(self, version: Version) -> list[Version]:
+        """Return the inseparable versions of which this is one; none if it was found by itself."""
+        return next((group for group in self.inseparable if version in group), [])
+
     def after_failure(self, failed: Pool) -> Self:
         """Return the search after these versions have broken the guest."""
         if not failed.sources:
@@ -186,10 +192,11 @@ class Search:
             return self
         return replace(self, clones=replace(self.clones, ended=reason))
 
-    def blaming(self, versions: Collection[Version]) -> Self:
+    def blaming(self, versions: Collection[Version], inseparable: Collection[list[Version]] = ()) -> Self:
         """Return the search in which these versions are held without a try, as when dpkg has refused them."""
         search = self._withdrawing(versions)
-        return replace(search, found=[*search.found, *versions])._settled(has_passed=False)
+        groups = [*(group for group in search.inseparable if set(group).isdisjoint(versions)), *inseparable]
+        return replace(search, found=[*search.found, *versions], inseparable=groups)._settled(has_passed=False)
 
     def without(self, versions: Collection[Version]) -> Self:
         """Return the search after a user has released these versions."""
@@ -262,12 +269,15 @@ class Search:
         """Hold the pools for good that need no further try, and free what only explained failures have suspected."""
         found, proven = list(self.found), [*self.proven, *self.once_proven]
         open_pools: list[Pool] = []
+        inseparable = [group for group in self.inseparable if set(group) <= set(found)]
         for pool in sorted(self.pools, key=lambda pool: len(pool.versions)):
             is_explained = any(other.has_cause and other.is_within(pool) for other in open_pools)
             if is_explained or not pool.sources or set(found).intersection(pool.versions):
                 continue
             guilty = self._guilty_of(pool)
             found += guilty
+            if guilty == pool.versions and len(pool.sources) > 1 and next(pool.trials(), None) is None:
+                inseparable.append(guilty)
             if not guilty:
                 open_pools.append(pool)
             elif (
@@ -282,7 +292,7 @@ class Search:
             self, pools=pools, found=found, proven=[one for one in found if one in proven], doubted=doubted
         )
         freed = excepting([*self.freed, *self.doubted, *self._pooled], [*found, *doubted, *search._pooled])
-        return replace(search, freed=freed, failures=self.failures if pools or freed else 0)
+        return replace(search, inseparable=inseparable, freed=freed, failures=self.failures if pools or freed else 0)
 
     def _guilty_of(self, pool: Pool) -> list[Version]:
         """Return the versions of a pool that are held for good; none if it needs another try."""
