@@ -171,6 +171,7 @@ SHARDS = (
             *_tests("e2e", "snapshot_prune", "fleet_facts", "maintenance_report"),
             *_tests("integration", "guest_reboot", "proxmox_orders", "collector", "selected_guests"),
             *_tests("unit/control/maintenance", "own_snapshots"),
+            *_tests("unit/control/rollouts", "replacements"),
             *_tests("unit/control/schedules", "year", "incomplete"),
         ),
     ),

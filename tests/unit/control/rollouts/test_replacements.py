@@ -48,7 +48,7 @@ def test_a_plain_patch_names_the_kept_back_update_and_its_command_without_an_ala
     report = report_of(sim, key)
     assert not report.needs_attention
     command = f"'nanny-ops patch {sim.machines['db'].vmid} --dist-upgrade --only media'"
-    assert command in " ".join(as_text(report, "").split())
+    assert command in " ".join(as_text(report.sections, "").split())
 
 
 def test_a_newer_version_of_one_inseparable_suspect_frees_the_others(database: Database, now: datetime) -> None:
