@@ -11,7 +11,6 @@ from dataclasses import asdict
 from typing import Any
 
 from nanny_ops.protocol.patch_order import DECLARED
-from nanny_ops.protocol.rollout import Ring
 
 #: As ``backup_storage``: the control plane chooses one for each guest. No storage of Proxmox VE can have this name.
 ANY_STORAGE = "@auto"
@@ -193,6 +192,8 @@ def missing(stored: Mapping[str, Any]) -> dict[str, Any]:
 
 def completed(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return a schedule with the defaults that it lacks."""
+    from nanny_ops.protocol.rollout import Ring  # every command loads this module, and few need these many records
+
     found = missing(stored)
     own = stored["policy"] | {name: found.pop(name) for name in POLICY | SCHEDULE_POLICY if name in found}
     if own["protect"] != stored["policy"]["protect"]:
