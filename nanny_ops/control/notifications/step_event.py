@@ -68,7 +68,7 @@ def is_repair_check(tx: Tx, order: StoredOrder) -> bool:
     if order.kind != "patch" or not order.request_as(PatchSpec).dry_run_probes:
         return False
     target = _target(tx, order)
-    return target is not None and target.orders.check == order.id
+    return target is not None and target.orders.check == order.id and not order.request_as(PatchSpec).is_recheck
 
 
 def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:

@@ -73,7 +73,7 @@ class PatchSpec(PatchOptions):
     regression_check: RegressionOrder | None = None
     reboot: Literal["never", "if-required", "always"] = "never"
     search_rollbacks: int = 0
-    #: Whether it is the last look of its rollout at a target that has passed.
+    #: Whether it is a later look of its rollout at a target that has passed.
     is_recheck: bool = False
     #: That look may restart the services of a lost function if it begins before this Unix time, its window's end.
     remedy_until: int = 0

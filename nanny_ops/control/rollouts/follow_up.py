@@ -69,13 +69,20 @@ def _follow_table(run: Run, target: Target, order: StoredOrder, ended: Ending) -
 def _has_only_prepared(run: Run, target: Target, order: StoredOrder, ended: Ending) -> bool:
     """Go on from a dry run that has prepared the patch, and return True; False for any other order.
 
-    That is a try on a clone, or the check before the patch. A failure of theirs is none of the target.
+    That is a try on a clone, or the check before the patch. A failure of theirs is none of the target, unless a
+    recheck finds that an earlier try has done harm.
     """
     if target.step != "patch" or ended.end in {StepEnd.CANCELLED, StepEnd.OUT_OF_TIME, StepEnd.NOT_FETCHED}:
         return False
     if order.request_as(PatchSpec).clone_only:
         transition.change(run, target, clones.after_try(run, target, order))
         transition.wait(run, target, "")
+        return True
+    if order.request_as(PatchSpec).is_recheck and (watch := verification.report_of(run, order.id).watch):
+        if watch.result in {"broken", "degraded"}:
+            transition.end_tries_by_recheck(run, target, order.id)
+        else:
+            transition.wait(run, target, "")
         return True
     if order.id != target.orders.check or step_end.was_prevented(ended.end):
         return False

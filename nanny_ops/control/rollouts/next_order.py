@@ -25,7 +25,7 @@ from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
-from nanny_ops.control.rollouts.tries import bounds, drafts, progress
+from nanny_ops.control.rollouts.tries import bounds, catch_up, drafts, progress
 from nanny_ops.protocol.logic.step_end import StepEnd
 
 
@@ -92,7 +92,9 @@ def _patch(run: Run, target: Target, machine: Candidate, orders: TargetOrders) -
     # An admin may also have a try repeated; a guest that it has left broken needs the check of its repair first.
     if target.orders.rounds and target.search and not condition.needs_repair_check(progress.history(run, target)):
         child, is_check = drafts.next_try(run, target, machine, child)
-        if not child.request_as(PatchSpec).clone_only:
+        if not is_check and (recheck := catch_up.recheck_before(run, target, machine)):
+            child, is_check = recheck, True
+        elif not child.request_as(PatchSpec).clone_only:
             child = _completed(run, target, machine, child)
     elif backup_check.applies(run, target, child) and not version_limit.was_checked(run, target):
         child = child.with_request(replace(child.request_as(PatchSpec), mode="dry-run", protect="none", held_back=[]))

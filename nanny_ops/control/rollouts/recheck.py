@@ -17,9 +17,7 @@ from nanny_ops.control.orders import capacity, lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import limits, retry, transition, verification, window
-from nanny_ops.control.rollouts import order as rollout_order
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.clients import blame
@@ -143,14 +141,9 @@ def _place_next(run: Run, targets: Sequence[Target]) -> None:
 def _place(run: Run, target: Target, machine: Candidate, *, attempt: int, delay: timedelta) -> bool:
     """Order a recheck, and return whether that was possible; if not, the verdict stands on the earlier checks."""
     try:
-        child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
+        child = verification.draft_recheck(run, target, machine)
     except (Conflict, NoScriptForTarget, NotFound, ValidationFailed):
         return False
-    spec = replace(child.request_as(PatchSpec), verifies=verification.baseline_patch(run, target), is_recheck=True)
-    current, _ = window.current_and_next(run.tx, run.progress, run.now)
-    if run.request.policy.undo_losses and current is not None:
-        spec = replace(spec, remedy_until=int(current.end.timestamp()))
-    child = child.with_request(spec)
     child = child.with_request(replace(child.spec, attempt=attempt))
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds) + delay
     lifecycle.create(run.tx, replace(child, parent_id=run.order.id, expires_at=expires_at))

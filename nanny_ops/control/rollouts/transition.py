@@ -111,6 +111,13 @@ def end_tries_if_due(run: Run, target: Target) -> None:
         _end_tries(run, target, stop, "")
 
 
+def end_tries_by_recheck(run: Run, target: Target, recheck_id: str) -> None:
+    """End a target between two tries whose recheck has found a loss."""
+    ended = course.close(run, target, "obstacle", "")
+    _write(run, target, replace(ended, orders=replace(ended.orders, recheck=recheck_id)))
+    course.after_end(run, target)
+
+
 def _after_obstacle(run: Run, target: Target, reason: str) -> None:
     """Go on after a try that could not begin: on the guest if it was one on a clone, and else not in this run."""
     if progress.is_on_clone(run, target) and target.state == "pending" and run.request.tries_on_guest:

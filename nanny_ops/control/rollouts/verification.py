@@ -4,13 +4,18 @@ The step has up to three orders: the health check after the reboot or the bake t
 found broken, and the health check after that rollback.
 """
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline
 from nanny_ops.control.patching.options import UNIT
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts import order as rollout_order
+from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.logic import way_back
@@ -48,6 +53,19 @@ def baseline_patch(run: Run, target: Target) -> str:
     if own is not None and not own.updates and not later:  # an earlier try has installed all, as before a repair
         later = [*patches, target.orders.patch]
     return next((key for key in reversed(later) if report_of(run, key).watch is not None), target.orders.patch)
+
+
+def draft_recheck(run: Run, target: Target, machine: Candidate) -> StoredOrder:
+    """Return a further check of a target that has passed; within the window it may restart a lost function.
+
+    Raises Conflict, NoScriptForTarget, NotFound and ValidationFailed.
+    """
+    child = rollout_order.draft(run.tx, run.request, machine, "probe", run.order.created_by, run.now)
+    spec = replace(child.request_as(PatchSpec), verifies=baseline_patch(run, target), is_recheck=True)
+    current, _ = window.current_and_next(run.tx, run.progress, run.now)
+    if run.request.policy.undo_losses and current is not None:
+        spec = replace(spec, remedy_until=int(current.end.timestamp()))
+    return child.with_request(spec)
 
 
 def unit_probes(run: Run, target: Target) -> list[Probe]:

@@ -1,7 +1,13 @@
 """How often and when an incomplete patch is repeated. Each repetition is a try, with its snapshot and its checks."""
 
+from dataclasses import replace
+
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import retry, verification, window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -39,6 +45,25 @@ def wait_reason(run: Run, target: Target) -> str:
     if ended_at <= run.now < ended_at + retry.pause_after(run, len(record.tries) - 1):
         return "Its patch was incomplete, and is tried again."
     return ""
+
+
+def recheck_before(run: Run, target: Target, machine: Candidate) -> StoredOrder | None:
+    """Return the recheck that has to precede a repetition, if it is still due.
+
+    The repetition compares the guest with its state of now, and would so excuse whatever has failed during the pause.
+    """
+    record, rounds = progress.record_of(target), target.orders.rounds
+    if record.is_search or not record.kept:
+        return None
+    check = order_store.find(run.tx, target.orders.check)
+    if check is not None and check.started_at is not None and check.request_as(PatchSpec).is_recheck:
+        return None
+    patched = replace(target, orders=replace(rounds[0], rounds=rounds))
+    if verification.report_of(run, rounds[0].patch).found == "stopped":  # it has not run since
+        return None
+    if not verification.can_compare(run, patched, machine):
+        return None
+    return verification.draft_recheck(run, patched, machine)
 
 
 def _lacks_updates(report: PatchReport) -> bool:

@@ -90,6 +90,26 @@ def test_failure_after_a_whole_installation_is_not_hidden_by_a_repetition(databa
     assert "The %post script of app failed." in fleet.morning_report()
 
 
+@pytest.mark.parametrize("patches", [1, 2])
+def test_loss_during_a_pause_is_not_excused_by_a_repetition(database: Database, now: datetime, patches: int) -> None:
+    class WithLateCrash(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            self.guests["shop"].is_healthy = self.outages["shop"] > 0
+            return found
+
+    fleet = WithLateCrash(database, now, "wiki")
+    fleet.outages["shop"] = patches
+    shop = night(fleet, reboot="never")
+    assert fleet.begun("apply").count("shop") == patches
+    assert (shop.state, shop.verdict.level) == ("failed", "degraded")
+    assert "app.service has failed" in fleet.morning_report()
+    assert fleet.history("shop").damage is not None
+    assert not database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, shop.orders["recheck"])))
+    if patches == 1:  # it is still the canary
+        assert "wiki" not in fleet.begun("apply")
+
+
 def test_failed_pull_is_repeated_twice_and_fails_no_guest(database: Database, now: datetime) -> None:
     class WithoutRegistry(Fleet):
         def _result(self, job: Job) -> ResultMetadata:
