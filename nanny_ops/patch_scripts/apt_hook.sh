@@ -2,16 +2,18 @@
 # Find the packages that a hook of apt refuses, as apt-listbugs does, so that the others can be installed.
 #
 # Such a hook (DPkg::Pre-Install-Pkgs) stops the whole plan, and its words have no fixed form. So it is shown parts of
-# the plan. No hook is ever switched off: each also sees the plan that is installed in the end.
+# the plan. No such hook is switched off: each also sees the plan that is installed in the end.
 
 # A hook may ask a server each time. The parts that are undecided after so many questions or seconds are left out.
 hook_questions=60 hook_seconds=300
 
 # Whether the hooks accept the lines of $work/offers in a range. A last hook of ours stops apt-get before dpkg.
+# DPkg::Pre-Invoke has run for the refused plan, and does not run again: it may make a snapshot or a commit each time.
 hooks_accept() { # first line, last line
     rm -f "$work/accepted"
+    echo '#clear DPkg::Pre-Invoke;' >"$work/question.conf"
     # shellcheck disable=SC2046 # options, names and versions hold no blanks
-    apt -o="DPkg::Pre-Install-Pkgs::=cat >'$work/accepted'; false" $(grep -e '^--' "$work/command" | grep -v -x -e --auto-remove) \
+    apt -c "$work/question.conf" -o="DPkg::Pre-Install-Pkgs::=cat >'$work/accepted'; false" $(grep -e '^--' "$work/command" | grep -v -x -e --auto-remove) \
         install $(sed -n "$1,$2p" "$work/offers") >"$work/hook-said" 2>&1
     [ -e "$work/accepted" ]
 }

@@ -56,11 +56,13 @@ def test_hook_that_refuses_one_package_lets_the_others_be_installed(root: Root) 
     assert root.patch()[:2] == (100, [])
     assert "commit your changes" in root.said
     root.write("/root/hook", "grep -q nanny-demo-tls || exit 0; echo a grave bug is open; exit 10\n")
+    root.write("/etc/apt/apt.conf.d/80snapshot", 'DPkg::Pre-Invoke { "echo made >>/root/snapshots"; };\n')
     code, names, notes = root.patch()
     assert (code, names, notes.failed) == (4, [name for name in ALL if name != "nanny-demo-tls"], [])
     assert [one.name for one in notes.left if one.why == "failed"] == ["nanny-demo-tls"]
     assert "a hook of apt has refused nanny-demo-tls" in root.said
     assert "a grave bug is open" in root.said
+    assert root.read("/root/snapshots").count("made") == 2, "for the refused plan, and for the installed one"
 
 
 def test_apt_installs_the_fetchable_packages_and_reports_the_rest(root: Root) -> None:
