@@ -2,11 +2,12 @@
 # What to do when the script of a package fails, and dpkg leaves it half configured.
 #
 # In that run, --put-back allows a repair in place: configure it once more, or else install its earlier version.
-# A later run goes on beside such a package, if the order excludes it or a newer version is offered. $work/stuck then
-# has the name and version of each package that was found unconfigured.
+# A later run goes on beside such a package, if the order excludes it or a newer version is offered. A patch that
+# saves packages, as a careful one does, goes on in any case, like apt-get itself, and ends as done in part.
+# $work/stuck then has the name and version of each package that was found unconfigured.
 #
 # nanny-ops: put-back
-may_put_back=false has_retried=false
+may_put_back=false has_retried=false is_stuck_unexpected=false
 
 # awk: whether dpkg has not finished the package of a line of "known". Pending triggers are harmless.
 # shellcheck disable=SC2016 # these are awk's
@@ -134,14 +135,17 @@ stop_in_repair() {
 is_only_unconfigured() {
     ! has_journal && grep -q ' half-configured$' "$work/known" && ! grep -q -E 'reinst[a-z-]* [a-z-]*$| half-installed$' "$work/known"
 }
-# Whether each half-configured package is excluded or has a newer version; if so, write $work/stuck.
+# Whether the run goes on beside the half-configured packages; if so, write $work/stuck.
 can_go_on() {
     known >"$work/known"
     is_only_unconfigured && simulate_all || return 1
     simulated "$work/all" >"$work/possible"
     awk -F '\t' "$awk_named"'FILENAME == ARGV[1] { out[$1] = 1; next }
         FILENAME == ARGV[2] { if ($3 != "" && $2 "" != $3 "") newer[$1] = 1; next }
-        $3 ~ / half-configured$/ && !named(out) && !($1 in newer) { exit 1 }' "$work/exclude" "$work/possible" "$work/known" || return 1
+        $3 ~ / half-configured$/ && !named(out) && !($1 in newer) { exit 1 }' "$work/exclude" "$work/possible" "$work/known" || {
+        $saving && ! $dry_run && ! $repair || return 1
+        is_stuck_unexpected=true
+    }
     awk -F '\t' "$awk_unfinished"'unfinished() { print $1 "\t" $2 }' "$work/known" >"$work/stuck"
 }
 
@@ -188,5 +192,10 @@ report_stuck() {
         return 1
     fi
     note interrupted what "$left" repaired: false known: true
-    note warning text "dpkg has not finished $left. The other updates go on. A newer version may repair that; or remove the cause, and order with --repair."
+    remedy='A newer version may repair that; or remove the cause, and order with --repair.'
+    if $is_stuck_unexpected; then
+        partly="${partly:+$partly; }an earlier installation is unfinished: $left$(describe_cause "$work/errors"). $remedy"
+    else
+        note warning text "dpkg has not finished $left. The other updates go on. $remedy"
+    fi
 }

@@ -76,6 +76,16 @@ def test_later_runs_go_on_beside_an_excluded_package_until_a_newer_one_repairs_i
     assert guest.run("dpkg --audit").stdout == b""
 
 
+def test_a_careful_patch_goes_on_beside_a_package_that_somebody_else_has_left_half_configured(guest: Root) -> None:
+    publish(guest, "vendor", NEW)
+    assert guest.run("dpkg -i /srv/vendor/pool/app_2*.deb").exit_code == 1
+    code, names, notes = guest.patch("--put-back", "--save-packages")
+    assert (code, names, notes.failed) == (4, ["other"], []), guest.said
+    assert not notes.leaves_half_installed, "its snapshot would be no better"
+    _, reason = guest.said.split("an earlier installation is unfinished: app (half-configured)", 1)
+    assert "cannot find the disk" in reason.splitlines()[0]
+
+
 @pytest.mark.parametrize("has_earlier", [True, False])
 def test_a_package_that_fails_in_the_repair_of_a_cut_off_run_is_named_and_blocks_no_other(
     guest: Root, has_earlier: bool
