@@ -110,6 +110,17 @@ def test_loss_during_a_pause_is_not_excused_by_a_repetition(database: Database, 
         assert "wiki" not in fleet.begun("apply")
 
 
+def test_check_before_a_patch_leaves_older_damage_to_the_report(database: Database, now: datetime) -> None:
+    fleet = Fleet(database, now, "wiki")
+    fleet.guests["wiki"].half_configured = "old"
+    fleet.schedule(searches=True, reboot="never")
+    fleet.run(2 * 3600)
+    check = next(job.order for job in fleet.jobs if job.machine.name == "wiki")
+    assert check.spec.mode == "dry-run"
+    assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, check.id)))
+    assert fleet.last_report().needs_attention
+
+
 def test_failed_pull_is_repeated_twice_and_fails_no_guest(database: Database, now: datetime) -> None:
     class WithoutRegistry(Fleet):
         def _result(self, job: Job) -> ResultMetadata:
