@@ -179,7 +179,6 @@ def settings(terms: RolloutTerms) -> dict[str, str]:
         others = replace(terms.maintenance, **{name: getattr(MaintenanceOptions, name) for name in ALLOWANCES})
         found["node maintenance"] = schedule_words.settings(replace(terms, maintenance=others))["node maintenance"]
         found["its guests"] = ". ".join(["Migrate virtual machines on shared storage live", *allowed]) + "."
-        found["protection"] = "none: a node has no snapshot"
     return {_SETTINGS.get(name, name.capitalize()): text for name, text in found.items() if text and name not in hidden}
 
 

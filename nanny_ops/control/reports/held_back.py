@@ -33,7 +33,7 @@ HEADING = "Held back"
 GOES_ON = "The next run of its schedule goes on without what has failed; you can also start that now."
 UNTIL_NEWER = "A newer version is installed as soon as there is one."
 UNTIL_REPAIRED = "It gets no updates until you repair it, which each run checks."
-RELEASE_FIXES = "Release each security fix that was not the reason for the rollback."
+RELEASE_FIXES = "Release each security fix that has not caused the trouble."
 HOLDS = "/console/holds"
 
 
@@ -246,6 +246,8 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     elif guessed:
         left = search.limits.max_failures - search.failures
         lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
-    release = f" To try this one again, run: {held_versions.release_command(blamed[0])}" if len(blamed) == 1 else ""
+    release = ""
+    if len(blamed) == 1:
+        release = f" To try the suspect again, run: {held_versions.release_command(blamed[0])}"
     lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")
     return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)

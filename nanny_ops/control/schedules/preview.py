@@ -15,6 +15,7 @@ from nanny_ops.control.windows import occurrence
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol import schedule as wire
 from nanny_ops.protocol.logic import careful, plan_words, schedule_words
+from nanny_ops.protocol.maintenance import MaintenanceOptions
 from nanny_ops.protocol.text.plural import counted
 
 OPEN_NOW = "The window is open now, so the work begins at once."
@@ -73,10 +74,25 @@ def _further_runs(tx: Tx, schedule: Schedule, now: datetime) -> str:
     return plan_words.join(f"{span.start.astimezone(occurrences.zone):%a %Y-%m-%d %H:%M}" for span in later)
 
 
+def _limits_of_moves(options: MaintenanceOptions) -> list[str]:
+    """Say which guests the options keep from moving; only the plan of a maintenance reads the cluster."""
+    lines = []
+    if not options.restart_containers:
+        lines.append("Containers cannot move, since the schedule lacks --restart-containers.")
+    if not options.with_local_disks:
+        lines.append("Guests with local disks cannot move, since the schedule lacks --with-local-disks.")
+    if options.allow_downtime:
+        lines.append("A guest that cannot move goes down if its node is rebooted.")
+    else:
+        lines.append("A running guest that cannot move blocks the maintenance, unless you add --allow-downtime.")
+    return [*lines, "To check each guest, run 'nanny-ops node patch plan NODE...' with the same options."]
+
+
 def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:
     if shown.maintenance is not None:
         names = plan_words.join(sorted(host.name for host in schedule_terms.choose(tx, schedule, now).targets))
         lines = [f"Node maintenance, one node after the other: {names or 'no node fits today'}."]
+        lines += _limits_of_moves(shown.maintenance)
         return lines, lines
     start = max(now, datetime.fromisoformat(shown.next.start)) if shown.next and not shown.starts_now else now
     try:

@@ -51,7 +51,7 @@ def _too_short(occurrences: Occurrences, now: datetime) -> str:
         advice = "Jitter delays the start and keeps the end; shorten it."
     else:
         meant = seconds * (3600 if seconds <= 24 else 60)
-        advice = f"A plain number is seconds; if you mean {duration.write(meant)}, write that, or {meant}."
+        advice = f"Give it a longer duration; if you mean {duration.write(meant)}, write that, or {meant} in seconds."
     which = f"The event '{short.event}' opens the window" if short.event else "The window is open"
     return (
         f"{which} for {duration.write((short.end - short.start).total_seconds())}, and the first patch of a target "

@@ -189,7 +189,7 @@ def _safety(schedule: ScheduleRequest) -> dict[str, str]:
     restarts = "services that use replaced files" if policy.restart_services else "none"
     if policy.restart_except:
         restarts += f", except {', '.join(policy.restart_except)}"
-    return {
+    found = {
         "protection": protection,
         "snapshots kept": _kept(policy),
         "health check": "; ".join(map(_probe, policy.probes)) or "none",
@@ -198,6 +198,9 @@ def _safety(schedule: ScheduleRequest) -> dict[str, str]:
         "reboot": _REBOOTS[schedule.reboot],
         "hooks": "; ".join(f"{hook.stage} {hook.script_id} ({hook.on_failure})" for hook in policy.hooks),
     }
+    if schedule.maintenance is not None:
+        found |= {"protection": "none: a node has no snapshot", "snapshots kept": "", "rollback": "never"}
+    return found
 
 
 def _kept(policy: PatchTerms) -> str:

@@ -14,9 +14,9 @@ from nanny_ops.protocol.operation import parse_vmid
 
 #: The keys that identify a guest; an id takes precedence over a name that looks like one.
 GUEST_NAMES = ("id", "vmid", "name")
-#: Not in the commands that decide between two agents, since those often have the same name.
+#: Not in the path of a link, nor in the commands that decide between two agents, which often have the same name.
 ID = re.compile(
-    r"(?<!agent revoke )(?<!agent confirm )"
+    r"(?<!/)(?<!agent revoke )(?<!agent confirm )"
     r"\b(agent|cluster|team|guest|node)-(?:[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|default)\b"
 )
 #: A page size that covers all rows.

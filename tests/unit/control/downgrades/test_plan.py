@@ -160,7 +160,9 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     assert first == second
     node.work()
     assert "The symptom has ended." in console.get(first).text
-    assert "A downgrade has taken back" in console.get("/console").text
+    overview = console.get("/console").text
+    assert "A downgrade has taken back" in overview
+    assert "the rollback" not in overview
     assert "Downgrade request" in console.get("/console/orders").text
 
 

@@ -86,6 +86,7 @@ def test_the_stretched_length_is_named() -> None:
     [
         ({"duration_seconds": 3}, "open for 3s, .* if you mean 3h"),
         ({"duration_seconds": 90}, "if you mean 1h30m"),
+        ({"duration_seconds": 300}, "open for 5m, .* Give it a longer duration"),
         ({"duration_seconds": 660, "jitter_seconds": 659}, "Jitter"),
     ],
 )

@@ -34,6 +34,12 @@ TARGET_ROWS = {
 }
 
 
+@pytest.mark.parametrize("path", [f"guests/{GUEST}", f"agents/{AGENT}"])
+def test_a_link_keeps_its_id(path: str) -> None:
+    link = f"https://ops.example.com/console/{path}"
+    assert Names(lambda: pytest.fail("A name was looked up."))(link) == link
+
+
 def test_ids_in_text_are_replaced_by_names() -> None:
     asked: list[str] = []
 

@@ -3,6 +3,10 @@
 import pytest
 from fastapi.testclient import TestClient
 
+from nanny_ops.protocol.logic import schedule_words
+from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.patch import PatchTerms
+from nanny_ops.protocol.schedule import ScheduleRequest
 from tests.support.form_fields import press
 from tests.unit.control.schedules.pages.test_form import alert, definition, send
 
@@ -33,6 +37,24 @@ def test_ticks_outlast_the_preview(
     made = definition(fleet, "nodes")
     assert (made["select"]["nodes"], made["exclude"]["nodes"]) == (selected, excluded)
     assert (made["maintenance"]["allow_downtime"], made["maintenance"]["parallel"]) == (True, 3)
+
+
+def test_the_preview_names_the_options_that_guests_may_need(console: TestClient) -> None:
+    limits = ("lacks --restart-containers", "lacks --with-local-disks", "blocks the maintenance")
+    plain = send(console, PAGE).text
+    assert all(limit in plain for limit in limits)
+    allowed = send(console, PAGE, restart_containers="true", with_local_disks="true", allow_downtime="true").text
+    assert not any(limit in allowed for limit in limits)
+    assert "goes down if its node is rebooted" in allowed
+
+
+def test_the_settings_promise_a_node_no_snapshot() -> None:
+    policy = PatchTerms(mode="apply", protect="prefer-snapshot", rollback="auto", snapshot_max_age_hours=72)
+    found = schedule_words.settings(
+        ScheduleRequest(name="", window="", policy=policy, maintenance=MaintenanceOptions())
+    )
+    assert found["protection"].startswith("none")
+    assert (found["snapshots kept"], found["rollback"]) == ("", "never")
 
 
 def test_an_edit_keeps_what_the_form_does_not_show(console: TestClient, fleet: TestClient) -> None:
