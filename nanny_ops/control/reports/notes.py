@@ -142,6 +142,9 @@ def sentences(facts: Mapping[str, Sequence[str]]) -> list[str]:
     for kind, names in facts.items():
         if kind == "images" and "image_versions" in facts:
             continue
+        if kind == "checked" and "only_running" in facts:
+            found.append("Its services ran after the patch.")
+            continue
         listed, files = first_of(names, NAMED), counted(len(names), "new configuration file")
         found.append(SENTENCES[kind].format(names=listed, files=files, of=listed and f" of {listed}"))
     return found

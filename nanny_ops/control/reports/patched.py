@@ -84,10 +84,11 @@ def _protection(targets: Sequence[ReportTarget]) -> str:
 
 def _checks(targets: Sequence[ReportTarget]) -> str:
     healthy = sum("checked" in item.facts and verdict_of(item).tone != "bad" for item in targets)
+    and_answer = "" if any("only_running" in item.facts for item in targets) else " and answer"
     if healthy == len(targets):
-        return "The services have started and answer."
+        return f"The services have started{and_answer}."
     if healthy:
-        return f"The services are known to run and answer on {healthy:,} of {len(targets):,}."
+        return f"The services are known to run{and_answer} on {healthy:,} of {len(targets):,}."
     return "No check has shown the services to be healthy."
 
 

@@ -67,6 +67,14 @@ def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> Non
     assert "x1, y2, z3: updates not known" in text
 
 
+def test_an_application_that_was_not_asked_is_not_said_to_answer(sim: SimulatedFleet) -> None:
+    for guest in sim.machines.values():
+        guest.reported = {"watch": Watch(result="healthy", unasked_applications=["shop.service"])}
+    report = play(sim)
+    assert "The services have started." in text_of(report)
+    assert "Its services ran after the patch." in as_text(report.sections, "", 900)
+
+
 def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:
     seen = [tracking.Sighting("backup_failed", "c", f"guest-{n}", f"g{n}", "", "It failed.") for n in (100, 101)]
     sim.database.write_now(lambda tx: tracking.record(tx, TEAM, seen, sim.now))
