@@ -22,6 +22,8 @@ MAX_ENTRIES, MAX_USED = 64, 200
 FAILS, UNUSED, ENDED = "fails", "unused", "ended"
 #: The signals that are counted in logs. Any other one is a state, which each check sees anew.
 COUNTED = frozenset({"job", "process", "request", "error_line"})
+#: The signals with which a proxy may pass on the failure of an application behind it.
+OF_THE_WEB = ("request", "page", "probe")
 
 
 @dataclass(frozen=True, kw_only=True)

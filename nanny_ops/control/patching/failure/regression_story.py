@@ -7,7 +7,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.condition import Story
-from nanny_ops.protocol.regression import UNUSED, LaterChange
+from nanny_ops.protocol.regression import OF_THE_WEB, UNUSED, LaterChange, Regression
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.text.plural import counted
 
@@ -28,7 +28,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
         summary=summary,
         symptom=_what(first),
         log_line=symptom.quote,
-        log_source=symptom.service or symptom.subject,
+        log_source=_log_source(symptom),
         cause=" ".join(_cause(first)),
         notes=notes(own, but=first),
         outlook=" ".join(_outlook(first)),
@@ -51,6 +51,13 @@ def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
     if own.unread:
         lines.append(f"Its last regression check was incomplete: {' '.join(own.unread)}")
     return lines
+
+
+def _log_source(symptom: Regression) -> str:
+    """Return who has written the quoted line; for a web server, that may be any application behind it."""
+    if symptom.signal in OF_THE_WEB:
+        return "A log"
+    return symptom.service or symptom.subject
 
 
 def _what(known: KnownRegression) -> str:

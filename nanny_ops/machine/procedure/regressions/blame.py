@@ -20,7 +20,7 @@ from nanny_ops.machine.procedure.target_query import Commands
 from nanny_ops.protocol.dependency import DATA_PORTS
 from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
-from nanny_ops.protocol.regression import FAILS, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import FAILS, OF_THE_WEB, Regression, SuspectedUpdate
 
 #: Further services whose packages are looked up for one symptom.
 MAX_OTHERS = 4
@@ -30,7 +30,6 @@ _APPLICATION_SERVER = re.compile(r"php|fpm|wsgi|unicorn|uvicorn|fcgi|puma|daphne
 _BASE = re.compile(r"systemd-|dbus|sshd?(\.|$)|r?syslog|fail2ban")
 #: The words of a cron job's command that may name a program.
 _PROGRAM = re.compile(r"(?<=[: ])[A-Za-z/][A-Za-z0-9_./+@-]*")
-_OF_THE_WEB = ("request", "page", "probe")
 
 
 def candidates(period: Period, symptom: Symptom, now: datetime) -> list[ObservedPatch]:
@@ -91,11 +90,11 @@ def explain(target: Commands, look: Look, patches: Sequence[ObservedPatch], symp
     units = [regression.service] if regression.service else []
     if regression.subject.startswith("cron:"):  # the packages of cron itself are not those of its jobs
         units = [regression.subject]
-    if regression.signal in _OF_THE_WEB:  # a proxy mostly passes on the failure of its backend
+    if regression.signal in OF_THE_WEB:  # a proxy mostly passes on the failure of its backend
         units = [*backends(look, regression.service), *units]
     errors = [one for unit in units for one in others if one.regression.service == unit and _is_error(one)]
     clue = _clue(target, look, patches[-1], symptom, errors) if seen.may_read_logs else None
-    if errors and regression.signal in _OF_THE_WEB:
+    if errors and regression.signal in OF_THE_WEB:
         units = list(dict.fromkeys([errors[0].regression.service, *units]))
     neighbours = [] if regression.signal == "error_line" else [name for name in servers(look) if name not in units]
     if not units:  # a check of the admin may be about any of them
@@ -128,7 +127,7 @@ def _clue(
         earlier, _, text = answer.output.partition("\n--\n")
         if line := decisive_line.since_change(earlier.splitlines(), text.splitlines()):
             return SavedEvidence(subject=service, kind="log", text=text, line=line)
-    for one in [*errors, symptom] if regression.signal in _OF_THE_WEB else [symptom, *errors]:
+    for one in [*errors, symptom] if regression.signal in OF_THE_WEB else [symptom, *errors]:
         if line := one.regression.quote:
             text = f"{line}\n{' '.join(one.paths)}"
             return SavedEvidence(subject=one.regression.service, kind="log", text=text, line=line)
@@ -154,7 +153,7 @@ def _suspects(
         named += suspects.rank_by_use(owners.output.splitlines(), uses.read(used), packages, trail.clue)
     applications = [one for patch in reversed(patches) for one in patch.applications]
     is_alone = updater_suspects.serve_only_themselves(trail.units)
-    is_down = is_alone or symptom.regression.signal not in _OF_THE_WEB
+    is_down = is_alone or symptom.regression.signal not in OF_THE_WEB
     ranked = updater_suspects.ranked(applications, named, trail.units, is_service_down=is_down)
     if is_alone and ranked and ranked[0].why == "unit":  # a package's service is not known to use an application
         return [replace(one, why="neighbour") if one in applications else one for one in ranked]
