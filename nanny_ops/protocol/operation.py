@@ -65,7 +65,7 @@ class Outcome(StrEnum):
     )
     PARTIAL = (
         "partial",
-        "A part could not be done, as when a repository does not answer.",
+        "A part of the work could not be done.",
         "Fix what the reason names and order again.",
     )
     BLOCKED = (
