@@ -133,10 +133,10 @@ def test_more_targets_cost_no_more_queries(site: Database, now: datetime) -> Non
         return cost_of(site, lambda tx: batches.plan(tx, PERSON, request, "", now)).queries
 
     one, all_ = replace(ASKED, select=Select(vmids=[100])), replace(ASKED, select=Select(kinds=["lxc"]))
-    # With any stopped guest, one query finds the reboots under way.
+    # With any stopped guest, one query finds the reboots under way, and one the suspended guests.
     # With any node that has no agent, one finds the agents that wait for it.
     # With any guest of unknown status, four find out why its agent is away.
-    assert cost(all_) == cost(one) + 6
+    assert cost(all_) == cost(one) + 7
     written: list[str] = []
     event.listen(site.engine, "before_cursor_execute", lambda *told: written.append(told[2]))
     counts = []

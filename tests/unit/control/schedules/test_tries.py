@@ -245,7 +245,8 @@ def test_after_a_loss_that_outlasts_the_rollback_all_is_installed_and_the_loss_i
     fleet = make("wiki", kind=LosesByItself)
     target = night(fleet)
     assert (target.state, target.needs_repair, fleet.pending(), fleet.suspects()) == ("succeeded", False, {}, {})
-    assert "not the cause. It got 8 updates, with 2 security fixes. app.service has failed" in fleet.morning_report()
+    told = "not the cause of that loss. It got 8 updates, with 2 security fixes. app.service has failed"
+    assert told in fleet.morning_report()
 
 
 @pytest.mark.parametrize(("outcome", "investigations"), [("unhealthy", 1), ("rollback_failed", 0)])
@@ -308,4 +309,4 @@ def test_one_rollback_within_the_budget_does_not_keep_the_guests_in_doubt_waitin
     fleet.guests["wiki"].broken_by = {("a", 2)}
     fleet.guests["mail"].has_dead_repository = True
     night(fleet, max_rollbacks=1)
-    assert fleet.begun() == ["shop", "wiki", "mail"]
+    assert fleet.begun() == ["shop", "wiki", "mail", "mail"]  # an incomplete patch is repeated once
