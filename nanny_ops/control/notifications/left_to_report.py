@@ -26,7 +26,7 @@ from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.rollouts.state import request_of
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import terms as schedule_terms
-from nanny_ops.control.schedules import work as schedule_work
+from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
@@ -44,7 +44,7 @@ Pending = Mapping[Place, set[str]]
 
 
 def narrow(
-    tx: Tx, target: Target, event: Event, record: Record, work: Subject | None, settings: Settings, now: datetime
+    tx: Tx, target: Target, event: Event, record: Record, subject: Subject | None, settings: Settings, now: datetime
 ) -> Record:
     """Return a record without what a report will tell the target; it has the detail ``planned`` if that is all."""
     if not _awaits_reports(target):
@@ -55,7 +55,7 @@ def narrow(
         detail = announcement.describe(_unattended_fixes(tx, target.team_id, settings, now), set(earlier))
         is_handled = not detail["new"]
     else:
-        step = rule.step_of(tx, record) if work and _sends_report(work.parent) else None
+        step = rule.step_of(tx, record) if subject and _sends_report(subject.parent) else None
         is_handled = step is not None and (_is_undone(tx, step) or _only_waits_for_removal(step))
     return {**record, "detail": {**detail, "planned": True} if is_handled else detail}
 
@@ -128,7 +128,7 @@ def _of_imminent(tx: Tx, team_id: str, pending: Pending, now: datetime) -> Itera
         start, definition = schedule.next_at, schedule.definition
         if start is None or start > now + IMMINENT or definition.policy.mode != "apply":
             continue
-        if definition.maintenance is None and schedule_work.blockage(tx, schedule) is None:
+        if definition.maintenance is None and work.blockage(tx, schedule) is None:
             yield from _planned(tx, team_id, schedule_terms.to_rollout(schedule), set(pending), now, max(now, start))
 
 

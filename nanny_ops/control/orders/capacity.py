@@ -84,7 +84,7 @@ def wait(tx: Tx, asking: StoredOrder, bounds: Bounds, now: datetime, queued_sinc
     with capacity_store.queue(tx, scope, asking.kind, at, queued_since) as queued:
         older = list(islice(_older(tx, asking, holding, queued, bounds, now), far_back))
     if len(older) == far_back:
-        reason = f"At least {far_back} patches that wait in this cluster came earlier."
+        reason = f"At least {counted(far_back, 'patch', 'patches')} that wait in this cluster came earlier."
         return Wait(reason, MAX_DELAY, "cluster" if len(on_node) < bounds.node else "node")
     return (
         _full(

@@ -13,7 +13,7 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
-from nanny_ops.control.orders import capacity
+from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage, cve, estimate, hold, image, status_update, updater
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
 from nanny_ops.control.patching.failure.suspects import Suspects
@@ -134,7 +134,7 @@ class Planner:
         guest = proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
         if guest is None:
             return []
-        names = capacity.disk_storages(guest.body)
+        names = order_capacity.disk_storages(guest.body)
         if outlook.protection == "backup" and policy.backup_storage == ANY_STORAGE:
             names.add(backup_storage.of_guest(self._tx, machine.agent, guest))
         elif outlook.protection == "backup":

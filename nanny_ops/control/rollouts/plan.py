@@ -13,7 +13,7 @@ import msgspec
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import own_machine, selection, selection_warning
 from nanny_ops.control.fleet.selection import Candidate
-from nanny_ops.control.orders import capacity
+from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import cve, options
 from nanny_ops.control.patching import kind as patch_kind
@@ -58,7 +58,7 @@ class Plan:
     def workload(self, tx: Tx) -> Workload:
         """Return its targets under the present limits."""
         return Workload(
-            self.rings, self.entries, capacity.stored_bounds(tx), serial=self.request.policy.mode == "apply"
+            self.rings, self.entries, order_capacity.stored_bounds(tx), serial=self.request.policy.mode == "apply"
         )
 
     def digest(self) -> str:

@@ -13,7 +13,8 @@ from datetime import datetime, timedelta
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate.availability import Availability
-from nanny_ops.control.orders import capacity, lifecycle
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
@@ -119,7 +120,7 @@ def _place_next(run: Run, targets: Sequence[Target]) -> None:
     waiting = [target for target in targets if not target.orders.recheck]
     if not waiting:
         return
-    bounds = capacity.stored_bounds(run.tx)
+    bounds = order_capacity.stored_bounds(run.tx)
     fleet = Availability(run.tx, run.progress.team_id, run.request.service_tags, run.now)
     taken = Counter(limit for target in targets if target.orders.recheck for limit in limits.of(target, (), bounds))
     queued = Counter[str]()

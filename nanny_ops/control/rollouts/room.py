@@ -10,7 +10,8 @@ from sys import intern
 from typing import NamedTuple
 
 from nanny_ops.control.gate.availability import Availability
-from nanny_ops.control.orders import capacity, watched
+from nanny_ops.control.orders import capacity as order_capacity
+from nanny_ops.control.orders import watched
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.rollouts import limits
 from nanny_ops.control.rollouts import plan as rollout_plan
@@ -86,7 +87,7 @@ class WideningRoom(Room):
         super().__init__(run.ring.concurrency + run.ring_counts()["succeeded"])
         self._run = run
         self._fleet = fleet
-        self._bounds = capacity.stored_bounds(run.tx)
+        self._bounds = order_capacity.stored_bounds(run.tx)
         self._demands = _demands(run)
         self._passed_over: set[Place] = set()
         #: The positions of the targets that are getting their updates, or have yet to be found healthy with them.

@@ -85,7 +85,7 @@ def _limits_of_moves(options: MaintenanceOptions) -> list[str]:
         lines.append("A guest that cannot move goes down if its node is rebooted.")
     else:
         lines.append("A running guest that cannot move blocks the maintenance, unless you add --allow-downtime.")
-    return [*lines, "To check each guest, run 'nanny-ops node patch plan NODE...' with the same options."]
+    return [*lines, "To check each guest, run 'nanny-ops node patch NODE... --dry-run' with the same options."]
 
 
 def _work(tx: Tx, schedule: Schedule, shown: wire.Schedule, now: datetime) -> tuple[list[str], list[str]]:

@@ -17,6 +17,7 @@ NOT_FILLED = {
     "/console/chat/runs/{run_id}",
     "/console/cves/{cve_id}",
     "/console/cves/{cve_id}/fix",
+    "/console/downgrades/{order_id}",
     "/console/maintenances/{order_id}",
     "/console/playbook-runs/{run_id}",
     "/console/snapshots/{snapshot_id}/rollback",

@@ -3,7 +3,8 @@
 from datetime import timedelta
 from typing import Any
 
-from nanny_ops.control.schedules import preview, schedule_service
+from nanny_ops.control.schedules import preview as schedule_preview
+from nanny_ops.control.schedules import schedule_service
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.test_plan import plan
@@ -42,6 +43,6 @@ def test_both_previews_of_a_schedule_compare_with_its_window(night: ScheduledFle
     night.add(rings=[{"concurrency": 1}])
     shown = night.show()
     for lines in night.database.read_now(
-        lambda tx: preview.describe(tx, schedule_service.visible(tx, PERSON, "web"), shown, night.now)
+        lambda tx: schedule_preview.describe(tx, schedule_service.visible(tx, PERSON, "web"), shown, night.now)
     ):
         assert "2 targets may not fit into 15 min: the estimate is 20 min" in " ".join(lines)

@@ -151,7 +151,12 @@ def test_the_proof_goes_by_what_the_clones_have_installed(
     fleet.schedule()
     fleet.night()
     assert (fleet.pending(), len(fleet.guests["shop"].rollbacks)) == ({"shop": left}, 1)
-    assert holds(fleet) == dict.fromkeys(guilty, "It is proven on a clone to have broken shop.")
+    expected = dict.fromkeys(guilty, "It is proven on a clone to have broken shop.")
+    if needs.get("shop") in guilty:  # no try can tell the two apart
+        expected = {
+            name: f"It comes only together with {needs[name]}, and one of them has broken shop." for name in guilty
+        }
+    assert holds(fleet) == expected
 
 
 @pytest.mark.parametrize(

@@ -309,4 +309,4 @@ def test_one_rollback_within_the_budget_does_not_keep_the_guests_in_doubt_waitin
     fleet.guests["wiki"].broken_by = {("a", 2)}
     fleet.guests["mail"].has_dead_repository = True
     night(fleet, max_rollbacks=1)
-    assert fleet.begun() == ["shop", "wiki", "mail", "mail"]  # an incomplete patch is repeated once
+    assert fleet.begun() == ["shop", "wiki", "mail"]
