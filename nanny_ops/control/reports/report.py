@@ -356,7 +356,8 @@ def _lead(
 ) -> str:
     period = wording.local(subject.started_at, zone)
     end = max((child.finished_at for child in children if child.finished_at), default=None)
-    if any(child.status in OPEN for child in children):
+    is_between_orders = subject.state in {"running", "baking"} and (subject.run is None or subject.run.is_open)
+    if is_between_orders or any(child.status in OPEN for child in children):
         period += ", still running"
     elif end is not None and (until := wording.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"

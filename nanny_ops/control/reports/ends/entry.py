@@ -166,6 +166,8 @@ def of_targets(
             troubles.append(held.losses[key])
         known_fixes = {*(package.name for package in spared if package.security), *(end.fixes if end else ())}
         has_fixes = row is not None and open_fixes(row, chosen) > len(known_fixes.difference(chosen.security))
+        if has_fixes and (_is_for_next_run(tx, target, row) or _is_undone_since(tx, target)):
+            has_fixes = False
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         is_excluded = row is not None and row.guest_id in unpatched
         entries.append(
@@ -176,7 +178,7 @@ def of_targets(
                 held_back=held.beyond(key, end.missing) if end else held.of_targets.get(key),
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
-                has_open_fixes=has_fixes and is_done and not is_excluded and not _is_for_next_run(tx, target, row),
+                has_open_fixes=has_fixes and is_done and not is_excluded,
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
                 is_excluded=is_excluded,
@@ -227,6 +229,15 @@ def _is_for_next_run(tx: Tx, target: ReportTarget, row: UpkeepRow | None) -> boo
         return False
     cover = tx.found(("cover", patch.team_id), lambda: schedule_cover.of_team(tx, patch.team_id))
     return status_update.place(tx, patch) in cover.scheduled
+
+
+def _is_undone_since(tx: Tx, target: ReportTarget) -> bool:
+    """Return whether an admin has taken back updates after a target's patch, so that these are pending on purpose."""
+    patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
+    if patch is None or patch.kind != "patch":
+        return False
+    history = failure_history.of_target(tx, patch)
+    return bool(history.undone) and history.undone_at > patch.created_at
 
 
 def _is_patched_since(tx: Tx, target: ReportTarget) -> bool:
