@@ -109,6 +109,9 @@ check_damage() {
         return
     fi
     sentence="dpkg was interrupted: $damage. No package can be upgraded before 'dpkg --configure -a' has run; order with --repair to run it."
+    if $dry_run && is_only_unconfigured; then
+        sentence="dpkg was interrupted: $damage. Only a careful patch tries the other updates before 'dpkg --configure -a' has run; order with --repair to run it."
+    fi
     if $dry_run; then return; fi
     if $repair; then
         is_only_unconfigured || last_configured >"$work/cut-off"
