@@ -99,7 +99,7 @@ def is_patch_of_namesake(line: TypedLine) -> bool:
 def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
     print_lines(plan.symptoms)
     if plan.updates:
-        title = f"Recent updates of {plan.name}, the likeliest cause first"
+        title = f"Recent updates of {plan.name}: suspects first, then those that services use"
         show([_row(one) for one in plan.updates], COLUMNS, as_json=False, title=printable(title))
     print_lines(plan.notes)
     if first := next((one for one in plan.updates if not one.refusal), None):
