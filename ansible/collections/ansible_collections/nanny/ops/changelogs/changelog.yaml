@@ -133,22 +133,23 @@ releases:
     changes:
       minor_changes:
       - cve_info - new module that lists the CVEs of hosts and guests.
-      - image_info - new module that lists the container images of guests.
-      - patch, rollout, schedule - new options ``update_images`` and ``accept_outside_data``.
       - hold, hold_info, order, order_info - the new names of ``package_exception``,
         ``operation`` and their ``_info`` modules, which still work.
+      - image_info - new module that lists the container images of guests.
       - operation, rollout - warn if a target was patched without the protection that
         was asked for.
       - package_exception, patch - packages can be named by patterns.
-      - schedule - new option ``allow_quorum_loss``, and warnings about what will not
-        work.
-      - schedule - new options ``time`` and ``careful`` add a patch night with the
-        careful defaults in one task.
+      - patch, rollout, schedule - new options ``update_images`` and ``accept_outside_data``.
       - patch, rollout, schedule - new options restart stale services, and keep later
         rings to the canary's versions.
+      - schedule - new option ``allow_quorum_loss``, and warnings about what will
+        not work.
+      - schedule - new options ``time`` and ``careful`` add a patch night with the
+        careful defaults in one task.
       - window - ``cron`` takes the schedules of Proxmox VE, and doubtful rules get
         a warning.
-      release_summary: Careful patch nights, CVEs, and warnings about what will not work.
+      release_summary: Careful patch nights, CVEs, and warnings about what will not
+        work.
     release_date: '2026-12-27'
   0.4.0:
     changes:
@@ -197,5 +198,80 @@ releases:
     release_date: '2026-12-31'
   0.7.0:
     changes:
+      bugfixes:
+      - order - the example of a reboot lacked ``vmid``, so in a play over guests
+        it rebooted their node.
+      - patch role - a full upgrade with apt also installs the new packages that apt's
+        own upgrade adds.
+      - patch role - if a hook of apt refuses some packages, as apt-listbugs does,
+        the others are installed.
+      - proxmox_access - new tokens get a lifetime that the token policy of Proxmox
+        VE 9.3 allows.
+      - rollout, schedule - ``if_untested`` also applies to a guest that is offered
+        other versions than the canary, and no tested version is installed against
+        a pin of apt.
+      minor_changes:
+      - Modules, plugins and the role ``agent`` read ``NANNY_URL``, ``NANNY_TOKEN``
+        and ``NANNY_CA_FILE``, as the command line does. The variables that begin
+        with ``NANNY_OPS_`` still work, and take precedence.
+      - control_plane role - an upgrade goes on without a backup if the database is
+        empty.
+      - control_plane role - with ``control_plane_token_is_change`` set to false,
+        a temporary token is no change.
+      - downgrade - new module that takes a recent update back and keeps the data,
+        or searches for the harmful one.
+      - fleet inventory - hosts have ``nanny.condition`` and ``nanny.story``, and
+        a group for each condition.
+      - guest_exclusion - new module that excludes a guest from all patches, or includes
+        it again.
+      - guest_info - new module that lists guests with their condition and story.
+      - hold - new options ``guest`` and ``cluster`` name a guest by its name or VMID.
+      - notification - new module that adds, changes and removes mail addresses, webhooks
+        and heartbeats.
+      - order, rollout - warn of each target that needs repair, also after an earlier
+        patch.
+      - order, rollout, schedule - new option ``portainer_stacks``, without which
+        Portainer's stacks are only listed.
+      - order, rollout, schedule - new option ``replace_packages``.
+      - order, rollout, schedule - new options ``save_packages`` and ``auto_downgrade``.
+      - patch - a version that a downgrade has taken back is left out, and reported
+        as pinned.
+      - rollout - new option ``careful`` gives a rollout all that a careful schedule
+        does. The task waits, returns the report, and fails exactly if that report
+        needs attention.
+      - rollout, schedule - new option ``widen`` of a ring; new careful schedules
+        have it unless the ring has a ``concurrency``.
+      - schedule - new option ``maintenance.remove_snapshots``, which a new careful
+        schedule for nodes has by default.
+      - schedule_info - each schedule has ``unprotected``, and one that installs without
+        protection causes a warning.
       release_summary: The collection of nanny-ops 0.7.0.
-    release_date: '2027-01-01'
+    fragments:
+    - apt-hook.yml
+    - apt-own-upgrade.yml
+    - careful.yml
+    - condition.yml
+    - downgrade.yml
+    - portainer-stacks.yml
+    - remove-snapshots.yml
+    - replace-packages.yml
+    - saved-packages.yml
+    - setup.yml
+    - tested-versions.yml
+    - token-policy.yml
+    - variables-of-the-command-line.yml
+    - widen.yml
+    modules:
+    - description: Take a recent update back, and keep the data
+      name: downgrade
+      namespace: ''
+    - description: Exclude a guest from all patches, or include it again
+      name: guest_exclusion
+      namespace: ''
+    - description: List guests, and whether their patches have left them working
+      name: guest_info
+      namespace: ''
+    - description: Send reports and alarms by mail, to a URL or to a monitor
+      name: notification
+      namespace: ''
+    release_date: '2027-01-02'
