@@ -111,23 +111,23 @@ class Ansible:
         return Play(done.returncode, done.stdout + done.stderr, [Told(**json.loads(line)) for line in lines])
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """A control plane of its own for these tests."""
+    """A control plane for each file, since some tests count or select all guests."""
     running = make_server(tmp_path_factory.mktemp("collection") / "data")
     running.start()
     yield running
     running.stop()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def admin(server: Server) -> Iterator[httpx.Client]:
     """A client signed in as admin of the installation."""
     with sign_in(server, "admin") as client:
         yield client
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def ansible(server: Server, admin: httpx.Client, tmp_path_factory: pytest.TempPathFactory) -> Ansible:
     """Ansible with the admin's signed-in token, which may do everything."""
     token = admin.headers["Authorization"].removeprefix("Bearer ")
