@@ -375,7 +375,7 @@ def _unknown_updates(guests: GuestCounts, hosts: int) -> Iterator[Item]:
         yield Item("unknown", AGENTS, f"Updates unknown for {counted(hosts, 'host')}", "There is no current check.")
     if guests.unrated:
         title = f"Unrated updates for {counted(guests.unrated, 'guest')}"
-        detail = "A repository does not mark security updates, or could not be read."
+        detail = "A repository does not mark security updates or could not be read, or the last order has failed."
         yield Item("unknown", f"{GUESTS}?updates=pending", title, detail)
 
 

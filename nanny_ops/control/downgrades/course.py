@@ -134,7 +134,7 @@ class _Course:
         elif self._spec.search:
             self._end(Outcome.UNKNOWN, f"{ending.not_known(check)} {ending.HOW_TO_GO_ON}")
         else:
-            self._succeed(ending.not_known(check))
+            self._succeed(f"{ending.not_known(check)} If a later check sees a failure, that is announced again.")
 
     def _after_symptom_stays(self) -> None:
         if not self._spec.search:

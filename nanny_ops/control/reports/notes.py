@@ -89,6 +89,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
             facts["only_running"] = list(report.watch.unasked_applications)
         facts |= {} if rechecked is None else {"rechecked" if rechecked else "not_rechecked": []}
     new = [item for item in report.images if not item.why]
+    left = {package.name for package in report.left}
     named = {
         "applications": [item.headline() for item in report.updater_results if not item.why],
         "applications_left": [
@@ -108,7 +109,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
         "to_restart": [] if rebooted else report.to_restart(),
         "changed": report.changed_services(lost=False),
-        "untested_installed": list(report.untested),
+        "untested_installed": [name for name in report.untested if name not in left],
         "needs_removal": needing_removal(report),
         "conffiles": list(report.conffiles),
     }

@@ -16,6 +16,7 @@ from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage, cve, estimate, hold, image, status_update, updater
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.forecast import Forecast, Outlook, Work
 from nanny_ops.control.patching.package_pattern import bare_name, first_match
@@ -162,7 +163,7 @@ class Planner:
         if doubt := self._gate.doubt(machine):
             return doubt
         if (own.search.blamed or own.search.pool) and not self._suspects.holds_proven_cause(machine.place):
-            return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."
+            return _last_failure(own)
         if own.released:
             released = held_versions.describe(own.released)
             return f"Its patch of {own.broken_at:%Y-%m-%d} failed, and the suspect is no longer held: {released}."
@@ -329,3 +330,9 @@ def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackag
         if caution.code != NOT_SAVED or policy.saves_packages
         if caution.code == LEFT_FOR_NODE or (bare_name(caution.package) in names if caution.package else names)
     ]
+
+
+def _last_failure(own: FailureHistory) -> str:
+    if own.refused_here:
+        return held_versions.cause(own.refused_here, "installation")
+    return f"Its patch of {own.broken_at:%Y-%m-%d} broke {'its clone' if own.broke_clone else 'it'}."

@@ -36,6 +36,17 @@ def is_incomplete(patch: OrderFacts) -> bool:
     return _has_ended_in_order(patch) and _is_as_before(patch)
 
 
+def lacks_updates(report: PatchReport) -> bool:
+    """Return whether a patch has failed to get a package, an index or an image."""
+    lacks_package = any(package.why in {"not_fetched", "failed", "not_upgradable"} for package in report.left)
+    return lacks_package or bool(report.not_refreshed) or lacks_image(report)
+
+
+def lacks_only_repair(report: PatchReport) -> bool:
+    """Return whether a patch has done all that it can beside a half-installed package."""
+    return report.leaves_half_installed and report.end != StepEnd.NO_NETWORK and not lacks_updates(report)
+
+
 def lacks_image(report: PatchReport) -> bool:
     """Return whether the pull of an image has failed."""
     return any(image.why == "not_pulled" for image in report.images)

@@ -184,6 +184,8 @@ class FailureHistory:
             return "rehearsal" if version in self.guilty_on_clone else "clone"
         if version in self.search.proven:
             return "rehearsal" if self.broke_clone else "guest"
+        if version in self.refused_here:
+            return "installation"
         return "suspected" if version in self.search.blamed else "undecided"
 
     def found_at(self, version: Version) -> datetime:

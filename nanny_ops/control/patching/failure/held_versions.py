@@ -37,6 +37,8 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
         return f"is proven by tries to have broken {join_names(names)}"
+    if broken and all(version in item.refused_here for item in broken):
+        return f"has failed to install on {join_names([item.name for item in broken])}"
     if broken and all(version in item.undone and version in item.downgraded for item in broken):
         return f"was downgraded on {join_names([item.name for item in broken])}"
     regressed = [item for item in broken if item.regressions_by(version)]

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
@@ -21,9 +22,10 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.logic import incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.search import STOPS
 from nanny_ops.protocol.verdict import CODES, DOWN, TargetVerdict
 
@@ -59,7 +61,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
     )
     steps = [step, remedy]
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
-        steps.append(tries_story.intake_advice([restored(patch_store.report_of(tx, patch.id) or {})]))
+        steps.append(tries_story.intake_advice([_report_of(tx, patch)]))
     return replace(_with_tries(told, verdict), next_step=" ".join(filter(None, steps)))
 
 
@@ -105,7 +107,14 @@ def _known_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: Failure
             return "", rest
         if own.order_id == patch.id and own.search.held:
             return "The suspect is held back already; see 'nanny-ops hold list'.", rest
+    elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):
+        named = status_update.guest_in_command(tx, patch) or naming.of_host(failure_history.name_of(tx, patch))
+        return story.repair_step(f"nanny-ops patch {named}"), verdict.without(Outcome.PARTIAL)
     return "", verdict
+
+
+def _report_of(tx: Tx, patch: StoredOrder) -> PatchReport:
+    return restored(patch_store.report_of(tx, patch.id) or {})
 
 
 def _is_mended(patch: StoredOrder, own: FailureHistory) -> bool:

@@ -20,7 +20,7 @@ _TIME = "%Y-%m-%d %H:%M UTC"
 def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
     symptom = first.symptom
-    summary = f"Its patch passed the health check, but it has had a fault since {first.since:{_TIME}}."
+    summary = f"Its patch passed the health check, but it has a fault, first seen {first.since:{_TIME}}."
     if first.downgraded_at:
         summary += f" The fault has shown again after the downgrade of {first.downgraded_at:{_TIME}}."
     return Story(

@@ -83,6 +83,11 @@ def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
     return found
 
 
+def repair_step(patch_command: str) -> str:
+    """Return the next step for a target with a half-installed package."""
+    return f"Remove the cause; '{patch_command} --repair' then finishes the installation."
+
+
 def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
     """Return why a regression cannot be ruled out, by the name of each target whose last check was incomplete."""
     return {one.name: one.unread for one in by_id(tx, teams).values() if one.unread}
@@ -246,7 +251,7 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
         step = f"It gets no updates until you find the cause and run '{patch}'; that has to install something."
         return replace(story, summary=f"Its last {last} rolled back, whatever was held back.", next_step=step)
     if own.is_half_installed:
-        return replace(story, next_step=f"Remove the cause; '{patch} --repair' then finishes the installation.")
+        return replace(story, next_step=repair_step(patch))
     if own.search.pool and own.search.has_given_up:
         return replace(story, next_step=search_by_hand(named))
     if not held:

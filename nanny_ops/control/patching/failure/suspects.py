@@ -101,7 +101,7 @@ class Suspects:
     def holds_proven_cause(self, place: Place) -> bool:
         """Return whether the search of a target has proven each of its suspects, and its next patch leaves them all."""
         own = self.of(place)
-        if own.search.pool or not own.search.blamed:
+        if own.search.pool or own.refused_here or not own.search.blamed:
             return False
         held = {*self.packages(place), *self.applications(place), *self.images(place)}
         return all(version in held and own.proof_of(version) != "suspected" for version in own.search.blamed)

@@ -19,7 +19,7 @@ from nanny_ops.control.patching.failure import (
 )
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.reports import arrears, images, results
+from nanny_ops.control.reports import arrears, images, patched, results
 from nanny_ops.control.reports.ends import after_tries
 from nanny_ops.control.reports.ends.after_tries import End
 from nanny_ops.control.reports.held_back import HeldItems
@@ -290,6 +290,9 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     patch = order_store.find(tx, item.order_id)
     # The order has the other updates, and the outlook their number.
     undone = [f"Undone: {line}" for line in package_lines(item.security, (), ())] if is_undone else []
+    kept = []
+    if item.result == Result.PARTLY_DONE and verdict.changed and (packages := patched.packages([item])):
+        kept = [f"Installed: {packages}."]
     told, state = patch_story.of_any(tx, patch, verdict, item.target), ""
     if patch is not None and is_undone and told.is_restored and verdict.breakage:
         told = replace(told, summary="")  # its status says that it was rolled back
@@ -304,7 +307,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
     first = [*told.headlines(), *explanation.lines(tx, item.order_id)]
     status = verdict.reasons[0].entry.words if verdict.reasons and verdict.level in DOWN else "failed"
     return replace(
-        item_of(item, *first, *told.notes, *undone),
+        item_of(item, *first, *told.notes, *kept, *undone),
         status=item.result if status == "failed" else status,
         advice=" ".join(filter(None, advice)),
         headlines=len(first) if verdict.breakage else 0,

@@ -31,8 +31,8 @@ def is_wanted(run: Run, target: Target, own: FailureHistory) -> bool:
     if not tries or not tries[-1].is_incomplete or condition.needs_repair_check(own):
         return False
     report = verification.report_of(run, tries[-1].order_id)
-    if tries[-1].updates and not _lacks_updates(report):  # a try without work would pass, and hide what has failed
-        return False
+    if tries[-1].updates and not incomplete.lacks_updates(report):
+        return False  # a try without work would pass, and hide what has failed
     return sum(one.is_incomplete for one in tries) <= _repetitions(run, target, report)
 
 
@@ -66,13 +66,10 @@ def recheck_before(run: Run, target: Target, machine: Candidate) -> StoredOrder 
     return verification.draft_recheck(run, patched, machine)
 
 
-def _lacks_updates(report: PatchReport) -> bool:
-    lacks_package = any(package.why in {"not_fetched", "failed", "not_upgradable"} for package in report.left)
-    return lacks_package or bool(report.not_refreshed) or incomplete.lacks_image(report)
-
-
 def _repetitions(run: Run, target: Target, report: PatchReport) -> int:
     if report.failed_packages():  # that version is held back now
+        return 0
+    if incomplete.lacks_only_repair(report):
         return 0
     if report.protection is not None and report.protection.kind == "backup" and report.protection.ours:
         return 1  # each try may cost another backup

@@ -74,6 +74,7 @@ def test_canary_without_a_download_steps_aside_and_is_told_once(database: Databa
     assert report.title.endswith(": 1 partly done, 2 patched")
     (item,) = report.summary[0].items
     assert "libperl. The cache answers 503." in item.lines[0]
+    assert "Installed: 1 security fix: libc6; 1 other update." in item.lines
     assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, shop.orders["patch"])))
 
 
@@ -119,6 +120,16 @@ def test_check_before_a_patch_leaves_older_damage_to_the_report(database: Databa
     assert check.spec.mode == "dry-run"
     assert database.read_now(lambda tx: step_event.is_taken_up(tx, order_store.find(tx, check.id)))
     assert fleet.last_report().needs_attention
+
+
+def test_half_configured_package_gets_no_repetition_but_its_command(database: Database, now: datetime) -> None:
+    fleet = Fleet(database, now)
+    fleet.results["shop"] = "partial", replace(HEALTHY, interrupted=Interrupted(what="old (half-configured)"))
+    night(fleet)
+    assert fleet.begun("apply") == ["shop"]
+    (item,) = fleet.last_report().summary[0].items
+    assert f"'nanny-ops patch {fleet.machines['shop'].vmid} --repair'" in item.advice
+    assert "order again" not in item.advice
 
 
 def test_failed_pull_is_repeated_twice_and_fails_no_guest(database: Database, now: datetime) -> None:
@@ -204,6 +215,20 @@ def test_incomplete_guest_is_searched_like_any_other(
     assert set(fleet.pending()["shop"]) == left
     assert list(fleet.suspects()) == [guilty]
     assert ("503" in fleet.morning_report()) == (outages == ALWAYS)
+
+
+def test_version_that_dpkg_refuses_is_called_neither_installed_nor_harmful(database: Database, now: datetime) -> None:
+    class Untested(Fleet):
+        def _result(self, job: Job) -> ResultMetadata:
+            found = super()._result(job)
+            return replace(found, report=replace(found.report, untested=["app", "libc6"]))
+
+    fleet = Untested(database, now)
+    fleet.guests["shop"].stops_at["app", 2] = False
+    fleet.schedule(searches=True)
+    assert "no canary had that version: libc6." in fleet.night()
+    assert "The installation of app 2 fails." in fleet.night()
+    assert fleet.suspects()["app"].charge == "has failed to install on shop"
 
 
 def test_version_that_dpkg_refuses_on_the_canary_is_tested_by_another(database: Database, now: datetime) -> None:
