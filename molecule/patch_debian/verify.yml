@@ -165,12 +165,13 @@
 
     - name: Drop all connections shortly
       ansible.builtin.command:
-        argv: [systemd-run, --on-active=1, --quiet, pkill, --signal=KILL, --full, "^sshd.*notty"]
+        # By default a timer may be a minute late, and would then hit a later task.
+        cmd: systemd-run --on-active=5 --timer-property=AccuracySec=100ms pkill --signal=KILL --full ^sshd.*notty
       changed_when: true # an injected fault
 
     - name: Reconnect
       ansible.builtin.wait_for_connection:
-        delay: 5
+        delay: 10
         timeout: 60
 
     - name: Let the slow script end
