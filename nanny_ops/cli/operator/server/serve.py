@@ -90,9 +90,9 @@ def serve(
 
 @contextmanager
 def without_full_collections() -> Iterator[None]:
-    """Collect only young garbage, and seldom: while code is loaded, a collection visits much and frees little."""
+    """Collect only young garbage: while code is loaded, each full collection visits all of it and frees little."""
     young, middle, old = gc.get_threshold()
-    gc.set_threshold(20_000, middle, 1_000_000)
+    gc.set_threshold(young, middle, 1_000_000)
     try:
         yield
     finally:
