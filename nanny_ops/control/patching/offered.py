@@ -40,6 +40,12 @@ def remember(
     return replace(report, left=[relabel(item) for item in report.left], untested=untested)
 
 
+def untested_installed(report: PatchReport) -> list[str]:
+    """Return the packages that were let through without a test, except those whose installation has failed."""
+    left = {item.name for item in report.left}
+    return [name for name in report.untested if name not in left]
+
+
 def describe_limit(order: StoredOrder, report: PatchReport | None) -> str:
     """Return sentences on what the order's limit of versions has left, and has let through without a test."""
     if report is None or order.request_as(PatchSpec).limit is None:
@@ -48,5 +54,5 @@ def describe_limit(order: StoredOrder, report: PatchReport | None) -> str:
         (f"Left ({package.describe_reason(why)})", [item.name for item in report.left if item.why == why])
         for why in LEFT_BY_LIMIT
     ]
-    named.append(("In a version that no canary got", report.untested))
+    named.append(("In a version that no canary got", untested_installed(report)))
     return plain(" ".join(f"{start}: {join_names(names)}." for start, names in named if names))

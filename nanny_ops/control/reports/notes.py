@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
+from nanny_ops.control.patching import offered
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -89,7 +90,6 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
             facts["only_running"] = list(report.watch.unasked_applications)
         facts |= {} if rechecked is None else {"rechecked" if rechecked else "not_rechecked": []}
     new = [item for item in report.images if not item.why]
-    left = {package.name for package in report.left}
     named = {
         "applications": [item.headline() for item in report.updater_results if not item.why],
         "applications_left": [
@@ -109,7 +109,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
         "to_restart": [] if rebooted else report.to_restart(),
         "changed": report.changed_services(lost=False),
-        "untested_installed": [name for name in report.untested if name not in left],
+        "untested_installed": offered.untested_installed(report),
         "needs_removal": needing_removal(report),
         "conffiles": list(report.conffiles),
     }

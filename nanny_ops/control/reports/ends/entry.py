@@ -6,6 +6,7 @@ from datetime import datetime
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching.chosen_holds import ChosenHolds, Held
 from nanny_ops.control.patching.failure import (
@@ -165,11 +166,11 @@ def of_targets(
         if key in held.losses:
             troubles.append(held.losses[key])
         known_fixes = {*(package.name for package in spared if package.security), *(end.fixes if end else ())}
-        has_fixes = row is not None and open_fixes(row, chosen) > len(known_fixes.difference(chosen.security))
-        if has_fixes and (_is_for_next_run(tx, target, row) or _is_undone_since(tx, target)):
-            has_fixes = False
         is_done = verdict.level in PASSED and target.result in DONE and not verdict.reason(*FIXES_LEFT)
         is_excluded = row is not None and row.guest_id in unpatched
+        has_fixes = False
+        if row is not None and is_done and not is_excluded:
+            has_fixes = _has_open_fixes(tx, target, row, chosen, known_fixes)
         entries.append(
             Entry(
                 target=target,
@@ -178,7 +179,7 @@ def of_targets(
                 held_back=held.beyond(key, end.missing) if end else held.of_targets.get(key),
                 chosen=chosen,
                 pending=_pending(target, row, chosen) if row else None,
-                has_open_fixes=has_fixes and is_done and not is_excluded,
+                has_open_fixes=has_fixes,
                 is_behind=key in behind,
                 left_out=_left_out(target, intended.get(key, ""), row),
                 is_excluded=is_excluded,
@@ -220,24 +221,33 @@ def _unexplained(verdict: TargetVerdict, end: End | None, held: set[str]) -> Tar
     return replace(verdict, level=reasons[0].entry.level if reasons else "success", reasons=reasons)
 
 
-def _is_for_next_run(tx: Tx, target: ReportTarget, row: UpkeepRow | None) -> bool:
-    """Return whether a check has found a target's fixes only after its patch, and a schedule will install them."""
-    patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
-    if patch is None or patch.finished_at is None or row is None or row.looked_at is None:
+def _has_open_fixes(tx: Tx, target: ReportTarget, row: UpkeepRow, chosen: Held, explained: set[str]) -> bool:
+    """Return whether security fixes are pending beyond those ``explained``, and wait for the admin."""
+    pending = open_fixes(row, chosen)
+    if not pending:
         return False
-    if parse_stamp(row.looked_at) <= patch.finished_at:
+    patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
+    if patch is not None:
+        if _is_for_next_run(tx, patch, row):
+            return False
+        explained = explained | _undone_fixes(tx, patch, target)
+    return pending > len(explained.difference(chosen.security))
+
+
+def _is_for_next_run(tx: Tx, patch: StoredOrder, row: UpkeepRow) -> bool:
+    """Return whether a check has found a target's fixes only after its patch, and a schedule will install them."""
+    if patch.finished_at is None or row.looked_at is None or parse_stamp(row.looked_at) <= patch.finished_at:
         return False
     cover = tx.found(("cover", patch.team_id), lambda: schedule_cover.of_team(tx, patch.team_id))
     return status_update.place(tx, patch) in cover.scheduled
 
 
-def _is_undone_since(tx: Tx, target: ReportTarget) -> bool:
-    """Return whether an admin has taken back updates after a target's patch, so that these are pending on purpose."""
-    patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
-    if patch is None or patch.kind != "patch":
-        return False
-    history = failure_history.of_target(tx, patch)
-    return bool(history.undone) and history.undone_at > patch.created_at
+def _undone_fixes(tx: Tx, patch: StoredOrder, target: ReportTarget) -> set[str]:
+    """Return the security fixes of a patch that an admin has taken back since, so that they are pending on purpose."""
+    if patch.kind != "patch":
+        return set()
+    undone = failure_history.of_target(tx, patch).undone
+    return {name for name, version in undone if f"{name} {version}" in target.security}
 
 
 def _is_patched_since(tx: Tx, target: ReportTarget) -> bool:

@@ -21,6 +21,15 @@ def test_a_report_does_not_ask_for_the_fix_that_was_downgraded_since(node: Node)
     assert "install them" not in node.http.get(report).text
 
 
+def test_a_downgrade_does_not_hide_another_fix(node: Node) -> None:
+    report = start(node, recheck_minutes=0)
+    node.work()
+    node.downgrade("nginx")
+    node.newest = 3
+    node.check()
+    assert "install them" in node.http.get(report).text
+
+
 def test_a_run_that_waits_for_its_next_check_has_no_end_yet(node: Node) -> None:
     report = start(node)
     node.work()
