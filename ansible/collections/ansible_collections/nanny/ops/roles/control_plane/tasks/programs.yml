@@ -56,10 +56,16 @@
         group: root
       when: not ansible_check_mode # it needs the folder
 
+    # Its last step restarts the service with the settings that it finds, and those may have drifted. The role starts
+    # the service after it has written them, and fails then if they were not the cause.
     - name: Run the installer
       ansible.builtin.command:
         argv: ["{{ control_plane_installer }}", --service, --anew]
+      register: control_plane_installation
       changed_when: true # runs only if something differs
+      failed_when:
+        - control_plane_installation.rc | default(1) != 0
+        - "'Job for nanny-ops.service failed' not in control_plane_installation.stderr | default('')"
 
     - name: Check for earlier wheelhouses
       ansible.builtin.find:
