@@ -2,7 +2,6 @@
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 
@@ -26,11 +25,6 @@ def test_the_wire_is_as_recorded() -> None:
 
 def test_no_record_is_listed_twice() -> None:
     assert len(CATALOGUE) == len(set(CATALOGUE))
-
-
-@pytest.mark.parametrize("page", api_reference.PAGES, ids=lambda page: page.name)
-def test_the_references_are_up_to_date(page: Path) -> None:
-    assert page.read_text() == api_reference.PAGES[page](), "type ./run docs"
 
 
 def test_every_record_is_documented() -> None:

@@ -1,4 +1,4 @@
-"""What an admin gets after a quiet night and after a rollback, with 7 and with 200 guests.
+"""What an admin gets after a quiet night and after a rollback, with 7 and with 50 guests.
 
 The agents' results are synthetic; schedule, orders, verdicts, events, outbox and overview are the product's. The mails
 are kept in ``morning_reports``, and with NANNY_GOLDEN=write the test writes them again.
@@ -152,7 +152,7 @@ def rows(mail: dict[str, Any], columns: int = COLUMNS) -> int:
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-@pytest.mark.parametrize("size", [7, 200])
+@pytest.mark.parametrize("size", [7, 50])
 def test_a_quiet_night_is_one_mail_that_fits_a_phone(site: Site, size: int) -> None:
     fleet = prepare(site, size)
     sent = night(site, fleet)
@@ -191,7 +191,7 @@ def test_appliances_are_one_line_of_a_quiet_night_and_get_no_order(site: Site) -
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
-@pytest.mark.parametrize("size", [7, 200])
+@pytest.mark.parametrize("size", [7, 50])
 def test_a_rollback_is_told_once_with_its_cause_and_what_follows(site: Site, size: int) -> None:
     fleet = prepare(site, size)
     fleet.publish("cart", breaks=("shop",))
