@@ -40,10 +40,6 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
-      # For the turn of the shard applications.
-      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
-        with:
-          init-shell: none
       - run: .ci/run
 
   shard:

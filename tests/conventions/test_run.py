@@ -15,7 +15,17 @@ from tests.support.processes import TIME_LIMIT
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
 
-STAGES = ["setup", "lint", "test", "test rest", "test turn", "coverage-of-spec"]
+STAGES = ["setup", "lint", "test", "test rest", "coverage-of-spec"]
+FORKING_TEST = """
+import multiprocessing, time
+def compute():
+    while time.process_time() < 0.6:
+        pass
+def test_fork():
+    process = multiprocessing.get_context("forkserver").Process(target=compute)
+    process.start()
+    process.join()
+"""
 IMPORT = re.compile(r"^(?:from|import) (\w[\w.]*)(?: import (\([^)]*\)|.*))?", re.MULTILINE)
 
 
@@ -63,7 +73,7 @@ def _ci(tmp_path: Path, failing: str, work: str = "") -> tuple["subprocess.Compl
 @pytest.mark.parametrize("failing", ["nothing", *STAGES[1:]])
 def test_ci_runs_and_times_every_stage_and_fails_if_one_does(tmp_path: Path, failing: str) -> None:
     done, calls = _ci(tmp_path, failing)
-    assert [*calls[:3], *sorted(calls[3:5]), *calls[5:]] == STAGES  # two run side by side
+    assert calls == STAGES
     assert done.returncode == (0 if failing == "nothing" else 1)
     assert sorted(re.findall(r"(?m) min  (.*)$", done.stdout)) == sorted([*STAGES, "in all"])
     assert re.findall(r"(?m)^== ./run (.*)$", done.stdout) == STAGES
@@ -75,6 +85,15 @@ def test_ci_ends_with_the_tests_that_have_failed(tmp_path: Path) -> None:
     tests = f"PYTHONPATH='{ROOT}' PYTEST_DISABLE_PLUGIN_AUTOLOAD=1 '{sys.executable}' -m pytest {plugins}"
     done, _calls = _ci(tmp_path, "test", f'[ "$*" != test ] || {tests} --measure=.cache/durations test_sum.py')
     assert done.stdout.endswith("test_sum.py::test_wrong\n    E       assert (1 + 1) == 3\nFailed: 'test'\n")
+
+
+@pytest.mark.process
+def test_the_stopwatch_counts_a_program_that_the_fork_server_has_started(tmp_path: Path) -> None:
+    (tmp_path / "test_fork.py").write_text(FORKING_TEST)
+    argv = [sys.executable, "-m", "pytest", "-p", "tests.support.stopwatch", "--measure=times", "test_fork.py"]
+    variables = {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    subprocess.run(argv, cwd=tmp_path, env=variables, capture_output=True, timeout=TIME_LIMIT, check=True)
+    assert durations.read_measured(tmp_path / "times").files["test_fork.py"].cpu >= 0.5
 
 
 def test_ci_ends_if_it_cannot_be_set_up(tmp_path: Path) -> None:
@@ -110,7 +129,7 @@ def test_the_quick_lock_has_every_library_that_the_quick_tests_import() -> None:
     """CI has all libraries, so it would not notice that a new user lacks one."""
     files = {file for folder in durations.UNITS for file in (ROOT / folder).rglob("*.py")}
     files |= {ROOT / "tests/conftest.py", ROOT / "tests/e2e/conftest.py", event_source.SOURCE}
-    files |= {ROOT / durations.file_of(test) for test in REAL} | {ROOT / "tests/support/machines/images.py"}
+    files |= {ROOT / durations.file_of(test) for test in REAL}
     locked = {canonicalize_name(line.partition("==")[0]) for line in _locked("quick")}
     owners = importlib.metadata.packages_distributions()
     libraries = _libraries_of(files)

@@ -7,7 +7,6 @@ import pytest
 
 from tests.support import durations, suite, tiers
 from tests.support.lanes import Lane
-from tests.support.machines.images import IMAGES
 from tests.support.molecule.scenario import names
 from tests.support.processes import TIME_LIMIT
 from tests.support.shards import SHARDS, Shard, shard_of
@@ -50,7 +49,7 @@ def test_a_shard_gets_and_collects_the_places_that_it_names(shard: Shard) -> Non
     assert all(_calls(lanes, f"shard(name='{shard.name}')", place) == 1 for place in shard.files + shard.repeats)
 
 
-def test_the_tables_name_files_and_images_that_exist() -> None:
+def test_the_tables_name_files_that_exist() -> None:
     for path in {
         *NIGHT,
         *SQLITE_ONLY,
@@ -58,7 +57,6 @@ def test_the_tables_name_files_and_images_that_exist() -> None:
         *(path for shard in SHARDS for path in shard.files + shard.repeats),
     }:
         assert (ROOT / path).exists(), path
-    assert {image for shard in SHARDS for image in shard.images} <= IMAGES.keys()
 
 
 @pytest.mark.parametrize("test", REAL)
@@ -108,4 +106,4 @@ def test_a_shard_plays_each_molecule_scenario() -> None:
 
 def test_the_page_on_tests_names_each_shard() -> None:
     text = (ROOT / "docs/development/tests.md").read_text()
-    assert [shard.name for number, shard in enumerate(SHARDS, 1) if f"| {number} `{shard.name}` |" not in text] == []
+    assert [shard.name for shard in SHARDS if f"| `{shard.name}` |" not in text] == []

@@ -1,7 +1,7 @@
 """The scripts of dnf, zypper and pacman with the real programs, in real containers, on repositories of the lab's own.
 
-What is proved here is the manager, not a distribution: the containers are Debian with another name. ``./run test e2e -k
-patch`` is the matrix; what it proves stands in tests/recorded/support.json, from which docs/patching.md is made.
+What is proved here is the manager, not a distribution: the containers are Debian with another name.
+The results stand in tests/recorded/support.json, from which docs/patching.md is made.
 """
 
 import json

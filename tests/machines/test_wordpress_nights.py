@@ -7,8 +7,9 @@ from typing import Any
 
 import pytest
 
+from benchmarks._verdicts.server_image import wordpress_image
 from tests.machines.conftest import need_machines
-from tests.support.verdict_scenarios import play_nights
+from tests.support.verdict_scenarios import play_apart
 
 pytestmark = pytest.mark.machine
 
@@ -16,7 +17,7 @@ pytestmark = pytest.mark.machine
 @pytest.fixture(scope="module")
 def nights() -> list[dict[str, Any]]:
     need_machines()
-    return play_nights("tests.machines.wordpress_nights")
+    return play_apart("tests.machines.wordpress_nights", wordpress_image)
 
 
 def test_the_first_patch_rolls_all_updates_back_and_suspects_wordpress(nights: list[dict[str, Any]]) -> None:

@@ -75,7 +75,7 @@ def main(home: Path) -> None:
         terms = ("--vmid", str(guest.vmid), "--recheck", "0")
         opened.command("schedule", "add", "weekly", day, "02:00", *terms).check_returncode()
         nights = [night(opened, guest, mailbox)]
-        (home / "nights.json").write_text(json.dumps(nights, indent=2))
+        (home / "seen.json").write_text(json.dumps(nights, indent=2))
 
 
 if __name__ == "__main__":

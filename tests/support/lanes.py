@@ -17,10 +17,9 @@ NO_TESTS = 5
 
 @dataclass(frozen=True)
 class Step:
-    """A command. If one that ``prepares`` fails, its lane ends; any other failure does not stop the next command."""
+    """A command. Its failure does not stop the next command."""
 
     argv: tuple[str, ...]
-    prepares: bool = False
 
     def __str__(self) -> str:
         return shlex.join(self.argv).replace(f"{ROOT}/", "")
@@ -41,8 +40,6 @@ class Runner:
 
     def run(self, lanes: Sequence[Lane]) -> bool:
         """Return whether all passed. The first lane prints as it goes, and the others after it."""
-        if not lanes:
-            return True
         with ThreadPoolExecutor(len(lanes)) as pool:
             beside = [pool.submit(self._run_quietly, lane) for lane in lanes[1:]]
             passed = self._run_lane(lanes[0], sys.stdout)
@@ -67,10 +64,7 @@ class Runner:
                 return False
             print(f"$ {step}", file=output, flush=True)
             code = 0 if self.dry_run else subprocess.call(step.argv, cwd=ROOT, stdout=output, stderr=output)
-            if step.prepares:
-                if code != 0:
-                    return False
-            elif code != NO_TESTS or "pytest" not in step.argv:
+            if code != NO_TESTS or "pytest" not in step.argv:
                 self.tested = True
                 passed = passed and code == 0
         return passed

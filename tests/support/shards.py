@@ -1,4 +1,4 @@
-"""The shards: what does not fit into every run of continuous integration. CI takes them in turns."""
+"""The shards: what does not fit into every run of continuous integration."""
 
 import re
 from dataclasses import dataclass
@@ -16,16 +16,9 @@ class Shard:
     name: str
     files: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
-    #: Images beside those of ``./run test rest``, and further commands of ``./run``.
-    images: tuple[str, ...] = ()
+    #: Further commands of ``./run``.
     commands: tuple[str, ...] = ()
     processes: int = 3
-
-    @property
-    def places(self) -> tuple[str, ...]:
-        """Return the prefixes of all its tests, also of those that one of its commands runs."""
-        words = [command.removeprefix("test ") for command in self.commands if command.startswith("test ")]
-        return (*self.files, *self.repeats, *(f"tests/{word}/" for word in words))
 
 
 def _tests(folder: str, *names: str) -> tuple[str, ...]:
@@ -34,7 +27,7 @@ def _tests(folder: str, *names: str) -> tuple[str, ...]:
 
 SHARDS = (
     Shard("agent-upgrade", commands=("molecule upgrade_from_previous",)),
-    Shard("servers", files=_tests("machines", "real_servers"), images=("servers",), processes=1),
+    Shard("servers", files=_tests("machines", "real_servers"), processes=1),
     Shard(
         "packages",
         files=(
@@ -62,7 +55,6 @@ SHARDS = (
             *_tests("machines", "package_old_debian"),
             *_tests("integration", "apt_kernels"),
         ),
-        images=("managers", "debian-11"),
         commands=("sanity",),
     ),
     Shard(
@@ -78,7 +70,6 @@ SHARDS = (
     Shard(
         "virtual-machines",
         files=(*_tests("machines", "emulated_machine", "vm_scripts_with_qemu_ga"), "tests/integration/ebpf/"),
-        images=("kernel",),
     ),
     Shard(
         "diagnosis",
@@ -87,7 +78,6 @@ SHARDS = (
             *_tests("integration", "backlog", "each_reading_lost"),
             *_tests("e2e", "own_assistant"),
         ),
-        images=("diagnosis",),
     ),
     Shard("upgrades", files=_tests("machines", "upgrade", "new_address", "lost_container"), processes=4),
     Shard("postgres", repeats=("tests/unit/",)),
@@ -109,14 +99,13 @@ SHARDS = (
     Shard("molecule-cluster", commands=("molecule cluster",)),
     Shard("molecule-plane", commands=("molecule control_plane",)),
     Shard("molecule-patch", commands=("molecule patch_debian patch_rhel",)),
-    Shard("applications", files=("tests/integration/applications/",), images=("compose",), processes=2),
+    Shard("applications", files=("tests/integration/applications/",), processes=2),
     Shard(
         "releases",
         files=(
             *_tests("e2e/releases", "release_upgrade", "readiness_check", "repairs", "real_guest"),
             *_tests("integration", "apt_next_release", "readiness"),
         ),
-        images=("upgrade-mail",),
     ),
     Shard("rehearsals", files=_tests("e2e/releases", "rehearsed_upgrade", "rehearsal")),
     Shard("join", files=_tests("machines", "join"), processes=1),
@@ -133,7 +122,6 @@ SHARDS = (
             "tests/unit/patch_scripts/test_apt_replacement.py",
         ),
         repeats=_tests("integration", "apt_faults", "apt_stops"),
-        images=("debian-11-demo",),
     ),
     Shard(
         "assistant",
@@ -151,18 +139,19 @@ SHARDS = (
             *_tests("e2e", "generated_client"),
         ),
     ),
-    Shard("vm-kernel", files=_tests("machines", "vm_kernel"), images=("bootable",), processes=1),
+    Shard("vm-kernel", files=_tests("machines", "vm_kernel"), processes=1),
     Shard("automation", files=_tests("e2e", "automation"), processes=1),
     Shard(
         "downgrades",
-        files=("tests/integration/downgrades/", *_tests("e2e", "downgrade")),
+        files=(
+            *_tests("integration/downgrades", "debian_updates", "downgrade_jobs", "repack", "replacement"),
+            *_tests("e2e", "downgrade"),
+        ),
         repeats=("tests/integration/downgrades/",),
-        images=("debian-11-demo", "downgrades"),
     ),
     Shard(
         "regressions",
         files=(*_tests("machines", "regression_check"), "tests/unit/machine/procedure/health/test_log_reading.py"),
-        images=("regressions",),
         processes=1,
     ),
     Shard(

@@ -3,22 +3,21 @@
 import os
 import signal
 import sys
-import time
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
 from nanny_ops.lab.guests import lxc
 from tests.spec.rows import RECORD
-from tests.support import durations, passes, selection
+from tests.support import durations
 from tests.support.due.command import Refusal, run_due
 from tests.support.durations import UNITS
 from tests.support.lanes import Lane, Runner, Step
+from tests.support.mirrors import mirrors, uncommitted
 from tests.support.shards import SHARDS, Shard
 from tests.support.tiers import REAL
 from tests.support.tree import ROOT
 
 SLOW = ("tests/machines", "tests/e2e", "tests/integration")
-FAULTS = "tests/integration/faults"
 COLLECTION = "ansible/collections/ansible_collections/nanny/ops"
 #: Each test has the mark ``quick``, the mark ``shard``, or neither; ``tiers.py`` sets them.
 REST = "not quick and not shard"
@@ -27,11 +26,6 @@ ROLES = "shard(name='roles')"
 OFFLINE = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 #: The exit code of an interrupted program.
 INTERRUPTED = 130
-
-
-def images(*names: str) -> Step:
-    """Return the step that makes images, by default the usual ones; outside of pytest, which limits a test's time."""
-    return Step(("./run", "images", *names), prepares=True)
 
 
 class Plan:
@@ -62,44 +56,19 @@ class Plan:
         """``./run test`` alone."""
         if lxc.missing():
             return [[self.quick_units()]]
-        # Not ./run images, which installs what whole machines need.
-        image = Step((sys.executable, "-m", "tests.support.machines.images", "demo"), prepares=True)
-        return [[self.quick_units()], [image, self.pytest("quick", *REAL)]]
+        return [[self.quick_units()], [self.pytest("quick", *REAL)]]
 
     def quick(self) -> list[Lane]:
         steps = [self.quick_units()]
-        if mirrors := selection.mirrors(selection.uncommitted()):
-            steps.append(self.pytest("not (quick or postgres or process or repeat)", *mirrors))
+        if paths := mirrors(uncommitted()):
+            steps.append(self.pytest("not (quick or postgres or process or repeat)", *paths))
         return [steps]
 
     def rest(self) -> list[Lane]:
         # Unit tests compute, and beside machines they would get a tenth of a core, so they come first. Tests of
         # machines and agents wait for half of their time, so two of them share a core.
         units = self.pytest(REST, *UNITS, processes=2)
-        return [[units, self.collection(), images(), self.pytest(REST, *SLOW, processes=4)]]
-
-    def unit(self) -> list[Lane]:
-        return [[self.pytest("not postgres and not process", *UNITS, processes="auto"), self.collection()]]
-
-    def integration(self) -> list[Lane]:
-        units = self.pytest("(postgres or process) and not repeat", *UNITS, processes=3)
-        return [[images("demo", "machine-13-demo"), units, self.pytest("not repeat", "tests/integration", processes=3)]]
-
-    def e2e(self) -> list[Lane]:
-        return [[images("demo", "managers"), self.pytest("not repeat", "tests/e2e", processes=3)]]
-
-    def machines(self) -> list[Lane]:
-        return [[images("--all"), self.pytest(f"not repeat and not {ROLES}", "tests/machines", processes=4)]]
-
-    def repeats(self) -> list[Lane]:
-        # The seeds in virtual time share nothing, and most of them are in one file.
-        faults = self.pytest("repeat", FAULTS, "--dist=load", processes="auto")
-        others = self.pytest("repeat", "tests/e2e", "tests/integration", *UNITS, f"--ignore={FAULTS}", processes=4)
-        return [[images("demo", "debian-11-demo", "machine-13-demo"), faults, others]]
-
-    def roles(self) -> list[Lane]:
-        tests = self.pytest(ROLES, "tests/machines", "tests/integration/control", processes=2)
-        return [[images("machine-12", "machine-13"), tests]]
+        return [[units, self.collection(), self.pytest(REST, *SLOW, processes=4)]]
 
     def rulebook(self) -> list[Lane]:
         return [[self.pytest("", "tests/rulebook")]]
@@ -111,18 +80,15 @@ class Plan:
     def whole(self) -> list[Lane]:
         """Most of ``./run test full``."""
         units = self.pytest("", *UNITS, processes=3)
-        return [[images("--all"), units, self.collection(), self.pytest(f"not {ROLES}", *SLOW, processes=4)]]
+        slow = self.pytest(f"not {ROLES}", *SLOW, processes=4)
+        return [[units, self.collection(), slow, self.pytest(ROLES, *SLOW, processes=2)]]
 
     def paths(self) -> list[Lane]:
         """The files and folders among the options."""
-        boots = any(folder in word for word in self.options for folder in SLOW)
-        prepare = [images("--all")] if boots else []
-        return [[*prepare, self.pytest("not repeat")]]
+        return [[self.pytest("not repeat")]]
 
     def shard(self, shard: Shard) -> list[Lane]:
-        steps = [images()]
-        if shard.images:
-            steps.append(images(*shard.images))
+        steps = []
         if paths := shard.files + shard.repeats:
             steps.append(self.pytest(f"shard(name='{shard.name}')", *paths, processes=shard.processes))
         steps += [Step(("./run", *command.split())) for command in shard.commands]
@@ -135,15 +101,9 @@ WORDS: dict[str, tuple[Callable[[Plan], list[Lane]], ...]] = {
     "quick": (Plan.quick,),
     "rest": (Plan.rest,),
     "all": (Plan.first, Plan.rest),
-    "unit": (Plan.unit,),
-    "integration": (Plan.integration,),
-    "e2e": (Plan.e2e,),
-    "machines": (Plan.machines,),
-    "repeats": (Plan.repeats,),
-    "roles": (Plan.roles,),
     "rulebook": (Plan.rulebook,),
     "ollama": (Plan.ollama,),
-    "full": (Plan.whole, Plan.roles, Plan.rulebook, Plan.ollama),
+    "full": (Plan.whole, Plan.rulebook, Plan.ollama),
 }
 
 
@@ -162,8 +122,8 @@ def left_out() -> str:
     return "\n".join(lines)
 
 
-def run_parts(word: str, options: Sequence[str], runner: Runner) -> list[str]:
-    """Run what a word stands for, and return the word if that failed."""
+def run_parts(word: str, options: Sequence[str], runner: Runner) -> bool:
+    """Run what a word stands for, and return whether that has passed."""
     if word in WORDS:
         parts = WORDS[word]
     elif (ROOT / durations.file_of(word)).exists():
@@ -177,24 +137,17 @@ def run_parts(word: str, options: Sequence[str], runner: Runner) -> list[str]:
     passed = [runner.run(part(Plan(options))) for part in parts]
     if word in {"", "quick"}:
         print(f"\n{left_out()}")
-    return [] if all(passed) else [word or "./run test"]
+    return all(passed)
 
 
-def run_shards(shards: Sequence[Shard], options: Sequence[str], runner: Runner) -> list[str]:
-    """Run shards, note those that have passed as a whole, and return the names of those that failed."""
+def run_shard(words: Sequence[str], runner: Runner) -> bool:
+    """Run the shard that the first word names, and return whether it has passed."""
+    name = words[0] if words else ""
+    shards = {shard.name: shard for shard in SHARDS}
+    if name not in shards:
+        refuse(f"there is no shard '{name}'; there are: {', '.join(shards)}")
     os.environ["CI"] = "true"  # a skip is then a failure, so that it cannot count as a pass
-    failed = []
-    for shard in shards:
-        print(f"== shard {shard.name}", flush=True)
-        commit, began = passes.commit_under_test(), time.monotonic()
-        passed = runner.run(Plan(options).shard(shard))
-        if runner.interrupted:
-            break
-        if not passed:
-            failed.append(f"shard {shard.name}")
-        elif not options and not runner.dry_run:
-            passes.note(shard.name, commit + passes.CACHED, time.monotonic() - began)
-    return failed
+    return runner.run(Plan(words[1:]).shard(shards[name]))
 
 
 def exit_code_of_due(names: Sequence[str], runner: Runner) -> int:
@@ -208,22 +161,6 @@ def exit_code_of_due(names: Sequence[str], runner: Runner) -> int:
     return 0 if passed else 1
 
 
-def run_turn(options: Sequence[str], runner: Runner) -> list[str]:
-    """Run the shards that CI takes for this commit."""
-    turns = selection.turns(passes.read())
-    return run_shards(selection.in_turn(turns, selection.commit_count()), options, runner)
-
-
-def run_one_shard(words: list[str], runner: Runner) -> list[str]:
-    """Run the shard that the first word names."""
-    name = words[0] if words else ""
-    shard = selection.named(name)
-    if shard is None:
-        known = ", ".join(f"{number} {one.name}" for number, one in enumerate(SHARDS, 1))
-        refuse(f"there is no shard '{name}'; there are: {known}")
-    return run_shards([shard], words[1:], runner)
-
-
 def main(argv: Sequence[str]) -> int:
     """Run the tests, and return the exit code."""
     runner = Runner(dry_run="--dry-run" in argv)
@@ -232,16 +169,11 @@ def main(argv: Sequence[str]) -> int:
     signal.signal(signal.SIGINT, lambda *_: setattr(runner, "interrupted", True))
     if word == "due":
         return exit_code_of_due(words, runner)
-    if word == "turn":
-        failed = run_turn(words, runner)
-    elif word == "shard":
-        failed = run_one_shard(words, runner)
-    else:
-        failed = run_parts(word, words, runner)
+    passed = run_shard(words, runner) if word == "shard" else run_parts(word, words, runner)
     if runner.interrupted:
         return INTERRUPTED
-    if failed:
-        print(f"Failed: {', '.join(failed)}", flush=True)
+    if not passed:
+        print("Failed: ./run test", *argv, flush=True)
         return 1
     if not runner.tested:
         refuse("these options select no test")

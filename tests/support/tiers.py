@@ -19,6 +19,8 @@ NIGHT = (
     "tests/e2e/test_last_good_state.py",
     "tests/e2e/test_offline_window.py",
     "tests/e2e/test_rollout.py",
+    "tests/integration/downgrades/test_downgrade_option.py",
+    "tests/integration/downgrades/test_saved_packages.py",
     "tests/integration/faults/test_outage.py",
     "tests/machines/test_verdicts.py",
     "tests/machines/test_wordpress_nights.py",
@@ -44,6 +46,9 @@ PROMISES = {
     "a Compose project is rolled back": (
         "tests/integration/applications/test_verdict.py"
         "::test_an_update_that_migrates_and_then_fails_is_rolled_back_with_its_data"
+    ),
+    "an update is downgraded, and the guest keeps its data": (
+        "tests/integration/downgrades/test_downgrade_jobs.py::test_updates_are_downgraded_on_order"
     ),
     "a guest is upgraded to the next Debian": (
         "tests/e2e/releases/test_release_upgrade.py"
@@ -87,11 +92,9 @@ def is_full() -> bool:
     return os.environ.get("NANNY_TEST_FULL") == "true"
 
 
-def seeds(values: Iterable[int], first: int) -> list[object]:
-    """Return seeds as parameters; all but the first ones are repeats."""
-    return [
-        seed if place < first else pytest.param(seed, marks=pytest.mark.repeat) for place, seed in enumerate(values)
-    ]
+def seeds(values: range, first: int) -> range:
+    """Return the first seeds, or all of them in ``./run test full``."""
+    return values if is_full() else values[:first]
 
 
 def suite_of(nodeid: str) -> str:

@@ -1,15 +1,18 @@
 """Play scenarios of ``./run bench verdicts`` for a test."""
 
 import json
+import os
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 from benchmarks._verdicts.scenario import load_all
 from benchmarks._verdicts.site import APART
 from benchmarks._verdicts.trial import Trial, saved_trials
+from nanny_ops.lab.images.image import cache_dir
 from tests.support.tree import ROOT
 
 
@@ -23,13 +26,13 @@ def play(logs: Path, *names: str, seconds: int = 2000) -> dict[str, Trial]:
     return trials
 
 
-def play_nights(module: str) -> list[dict[str, Any]]:
-    """Run a module that plays the nights of a schedule in namespaces of its own, and return what it has seen."""
+def play_apart(module: str, image: Callable[[Path], Path]) -> Any:
+    """Run a module in namespaces of its own, and return the JSON that it has written into ``seen.json``."""
+    image(cache_dir(dict(os.environ)))  # its network reaches no mirror
     # The lab's sockets need a short path, and its overlays a disk.
     with tempfile.TemporaryDirectory(prefix="nanny-nights-", dir="/var/tmp") as home:
         argv = [*APART, "env", f"TMPDIR={home}", sys.executable, "-m", module, home]
         done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=2000, check=False)
         log = Path(home, "guests.log")
         assert done.returncode == 0, done.stderr[-3000:] + (log.read_text()[-3000:] if log.is_file() else "")
-        nights: list[dict[str, Any]] = json.loads(Path(home, "nights.json").read_text())
-        return nights
+        return json.loads(Path(home, "seen.json").read_text())

@@ -1,18 +1,13 @@
 """The real control plane, agent, engine and registry, from the check to the last ring."""
 
-import json
 import re
-import subprocess
-import sys
-import tempfile
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from benchmarks._verdicts.site import APART
+from nanny_ops.lab.guests.docker_image import docker_image
 from tests.support.containers import need_real_containers
-from tests.support.tree import ROOT
+from tests.support.verdict_scenarios import play_apart
 
 pytestmark = pytest.mark.lxc
 
@@ -20,20 +15,7 @@ pytestmark = pytest.mark.lxc
 @pytest.fixture(scope="module")
 def seen() -> dict[str, Any]:
     need_real_containers()
-    # The lab's sockets need a short path, and its overlays a disk.
-    with tempfile.TemporaryDirectory(prefix="nanny-tag-", dir="/var/tmp") as home:
-        argv = [
-            *APART,
-            "env",
-            f"TMPDIR={home}",
-            sys.executable,
-            "-m",
-            "tests.integration.applications.moving_tag",
-            home,
-        ]
-        done = subprocess.run(argv, cwd=ROOT, capture_output=True, text=True, timeout=1400, check=False)
-        assert done.returncode == 0, done.stderr[-3000:]
-        return json.loads(Path(home, "seen.json").read_text())
+    return play_apart("tests.integration.applications.moving_tag", docker_image)
 
 
 def test_a_check_finds_the_update_of_both_guests_with_one_head_request_for_the_tag(seen: dict[str, Any]) -> None:

@@ -1,21 +1,20 @@
 """Run the parts that are due, two at a time, note each pass at once, and end with the table of all parts."""
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.support import passes
+from tests.support.due import passes
 from tests.support.due.clone import Clone, open_clone
-from tests.support.due.parts import PARTS, Part, valid_passes
+from tests.support.due.parts import PARTS, Part
 from tests.support.lanes import Runner
-from tests.support.passes import CHANGED, Pass
-from tests.support.tree import ROOT
+from tests.support.tree import ROOT, git
 
 #: Many parts use one core, or wait for machines.
 SIDE_BY_SIDE = 2
-#: Installs all packages first, since parts that run side by side would meet each other's apt.
+#: Installs all packages first, so that their time counts for no part.
 SETUP = Part("setup", ("setup", "images demo"))
 
 
@@ -64,6 +63,7 @@ class Run:
         else:
             _say(f"{part.name} has FAILED; see {log}")
             self.failed.append(part.name)
+            passes.forget(part.name, self.root)
         return passed
 
 
@@ -71,12 +71,19 @@ def _say(text: str) -> None:
     print(f"{time.strftime('%H:%M')} {text}", flush=True)
 
 
-def table(parts: Sequence[Part], passed: Mapping[str, Pass], failed: Sequence[str]) -> str:
+def _passed(parts: Sequence[Part], root: Path) -> dict[str, passes.Pass]:
+    names = {part.name for part in parts}
+    return {name: last for name, last in passes.read(root).items() if name in names and last.counts(root)}
+
+
+def table(parts: Sequence[Part], failed: Sequence[str], root: Path) -> str:
     """Return a line for each part, and the sum."""
-    lines = [f"{'part':<20}{'result':<8}{'commit':<10}{'date':<12}minutes"]
+    passed = _passed(parts, root)
+    lines = [f"{'part':<20}{'result':<8}{'commit':<10}{'date':<12}minutes  since then"]
     for part in parts:
         if last := passed.get(part.name):
-            lines.append(f"{part.name:<20}{'passed':<8}{last.commit:<10}{last.date:<12}{last.seconds / 60:7.1f}")
+            when = f"{last.commit:<10}{last.date:<12}{last.seconds / 60:7.1f}"
+            lines.append(f"{part.name:<20}{'passed':<8}{when}  {last.changes(root)}")
         else:
             lines.append(f"{part.name:<20}{'FAILED' if part.name in failed else 'due'}")
     minutes = sum(last.seconds for last in passed.values()) / 60
@@ -85,24 +92,19 @@ def table(parts: Sequence[Part], passed: Mapping[str, Pass], failed: Sequence[st
 
 
 def run_due(names: Sequence[str], runner: Runner, root: Path = ROOT, parts: Sequence[Part] = PARTS) -> bool:
-    """Run the parts that are due, or only the named ones of them, and return whether those have passed.
-
-    Raises Refusal.
-    """
+    """Run the named parts, or else those without a pass, and return whether they have passed. Raises Refusal."""
     by_name = {part.name: part for part in parts}
     if unknown := [name for name in names if name not in by_name]:
         raise Refusal(f"there is no part '{unknown[0]}'; there are: {', '.join(by_name)}")
-    commit = passes.commit_under_test(root)
-    if commit.endswith(CHANGED):
+    if git(root, "status", "--porcelain", *passes.ALL_BUT_TABLE):
         raise Refusal("'due' tests a commit, and 'git status' shows changes; commit them first")
-    wanted = list(dict.fromkeys(names or by_name))
-    passed = valid_passes(parts, root)
-    due = [by_name[name] for name in wanted if name not in passed]
+    passed = _passed(parts, root)
+    wanted = set(names) or by_name.keys() - passed.keys()
     failed: list[str] = []
-    if due and not runner.dry_run:
+    if wanted and not runner.dry_run:
+        commit = git(root, "rev-parse", "HEAD")[0][:8]
         run = Run(root, open_clone(root, commit, fresh=not passed), commit, runner)
-        run.play(due)
+        run.play([part for part in parts if part.name in wanted])
         failed = run.failed
-        passed = valid_passes(parts, root)
-    print(f"\n{table(parts, passed, failed)}")
-    return all(name in passed for name in wanted)
+    print(f"\n{table(parts, failed, root)}")
+    return not failed and wanted <= _passed(parts, root).keys()

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import passes
-from tests.support.due import clone, parts
+import nanny_ops
+from tests.support.due import clone, passes
 from tests.support.due.command import Refusal, run_due
 from tests.support.due.parts import PARTS, Part
 from tests.support.lanes import Runner
@@ -18,8 +18,8 @@ from tests.support.tree import ROOT, git
 
 SOME = (
     Part("first", ("first",), alone=True),
-    Part("one", ("one", "more"), places=("tests/one/",)),
-    Part("two", ("two",), places=("tests/two/",)),
+    Part("one", ("one", "more")),
+    Part("two", ("two",)),
 )
 RUN = """#!/bin/sh
 echo "$1" >>"$NOTES/calls"
@@ -30,11 +30,11 @@ mkdir -p "$XDG_CACHE_HOME/image"
 """
 
 
-def commit(root: Path, path: str, text: str = "", message: str = "Change") -> None:
+def commit(root: Path, path: str, text: str = "") -> None:
     (root / path).parent.mkdir(parents=True, exist_ok=True)
     (root / path).write_text(text)
     git(root, "add", "--all")
-    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message", message)
+    git(root, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "--message", "Change")
 
 
 @pytest.fixture
@@ -80,7 +80,7 @@ def test_each_part_runs_once_in_a_fresh_clone_and_the_table_ends_the_run(
     assert f"first in {folder}/tree with CI=true and the cache \n" in (folder / "first.log").read_text()
     *_, first, one, two, total = capsys.readouterr().out.splitlines()
     assert [line.split()[:3] for line in (first, one, two)] == [
-        [part.name, "passed", passes.commit_under_test(root)] for part in SOME
+        [part.name, "passed", git(root, "rev-parse", "HEAD")[0][:8]] for part in SOME
     ]
     assert total.startswith("3 of 3 parts have passed.")
 
@@ -124,59 +124,41 @@ def test_a_run_goes_on_after_an_interruption_which_is_no_pass(root: Path, runner
     assert (root / clone.LINK).resolve() == folder
 
 
-def test_a_change_of_the_product_begins_all_anew(root: Path) -> None:
+def test_a_new_version_begins_all_anew(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert due(root)
     folder = (root / clone.LINK).resolve()
     take_calls(root)
-    commit(root, "nanny_ops/new.py")
+    monkeypatch.setattr(nanny_ops, "__version__", "99.0.0")
     assert due(root)
     assert take_calls(root) == ["first", "more", "one", "two"]
     assert not folder.exists()
 
 
-def test_a_mended_test_repeats_only_its_part_unless_another_module_imports_it(root: Path) -> None:
-    commit(root, "tests/one/test_user.py", "from tests.two.test_shared import helper\n")
+def test_after_a_mend_the_named_parts_run_again_and_the_others_show_the_change(
+    root: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert due(root)
     take_calls(root)
-    commit(root, "tests/two/test_mended.py")
-    assert due(root)
-    assert take_calls(root) == ["two"]
-    assert (root / clone.LINK / "tree/tests/two/test_mended.py").exists()
-
-    commit(root, "tests/two/test_shared.py")
-    assert due(root)
-    assert take_calls(root) == ["first", "more", "one", "two"]
-
-
-def test_a_mend_repeats_the_parts_that_it_names_and_hides_no_other_change(root: Path) -> None:
-    assert due(root)
-    take_calls(root)
-    commit(root, "nanny_ops/mended.py", message="Mend\n\nTouches: two")
-    assert due(root)
-    assert take_calls(root) == ["two"]
-
-    commit(root, "nanny_ops/new.py")
-    commit(root, "nanny_ops/mended_too.py", message="Mend\n\nTouches: two")
-    assert due(root)
-    assert take_calls(root) == ["first", "more", "one", "two"]
-
-
-@pytest.mark.parametrize(
-    ("named", "again"), [("one, two", ["more", "one", "two"]), ("two onr", ["first", "more", "one", "two"])]
-)
-def test_a_comma_or_a_misspelt_name_in_the_trailer_spares_no_part(root: Path, named: str, again: list[str]) -> None:
-    assert due(root)
-    take_calls(root)
-    commit(root, "nanny_ops/mended.py", message=f"Mend\n\nTouches: {named}")
-    assert due(root)
-    assert take_calls(root) == again
-
-
-@pytest.mark.parametrize("proven", ["0123abcd", "HEAD" + passes.CHANGED, "HEAD" + passes.CACHED])
-def test_a_pass_of_an_unknown_commit_or_outside_the_clone_does_not_count(root: Path, proven: str) -> None:
-    passes.note("two", proven, 5, root)
+    commit(root, "nanny_ops/mended.py", "one\ntwo\n")
     assert due(root, "two")
     assert take_calls(root) == ["two"]
+    assert (root / clone.LINK / "tree/nanny_ops/mended.py").exists()
+    *_, one, two, _total = capsys.readouterr().out.splitlines()
+    assert one.endswith("1 file changed, 2 insertions(+)")
+    assert two.endswith("no change")
+
+
+def test_a_part_that_fails_when_it_runs_again_loses_its_pass(root: Path) -> None:
+    assert due(root)
+    (root.parent / "fails-two").touch()
+    assert not due(root, "two")
+    assert not run_due([], Runner(dry_run=True), root, SOME)
+
+
+def test_a_pass_of_an_unknown_commit_does_not_count(root: Path) -> None:
+    passes.note("two", "0123abcd", 5, root)
+    assert due(root)
+    assert "two" in take_calls(root)
 
 
 def test_a_dry_run_only_prints_the_table(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -193,24 +175,8 @@ def test_an_unknown_part_and_uncommitted_changes_are_refused(root: Path) -> None
         due(root)
 
 
-@pytest.mark.parametrize(
-    ("path", "touched"),
-    [
-        (passes.TABLE, set()),
-        ("docs/limits.md", {"lint", "quick", "rest"}),
-        ("tests/e2e/test_balancer.py", {"lint", "quick", "balancer", "seeds"}),
-        ("tests/machines/test_upgrade.py", {"lint", "quick", "rest", "upgrades", "debian-13"}),
-        ("tests/rulebook/test_any.py", {"lint", "quick", "rest", "molecule-agent"}),
-        ("tests/e2e/conftest.py", {part.name for part in PARTS}),
-        ("docs/install.md", {part.name for part in PARTS}),
-    ],
-)
-def test_which_parts_a_file_touches(root: Path, path: str, touched: set[str]) -> None:
-    assert {part.name for part in parts.touched_by_file(path, PARTS, root)} == touched
-
-
 def test_the_parts_have_every_shard_and_all_that_ci_runs() -> None:
     commands = {command for part in PARTS for command in part.commands}
     stages = set(re.findall(r"(?m)^stage ([a-z -]*[a-z])", (ROOT / ".ci/run").read_text()))
-    assert stages - commands == {"setup", "test turn"}
+    assert stages - commands == {"setup"}
     assert {f"test shard {shard.name}" for shard in SHARDS} <= commands

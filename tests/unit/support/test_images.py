@@ -17,18 +17,12 @@ def _made(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr(lxc, "missing", list)
     monkeypatch.setattr(images, "IMAGES", {"one": lambda cache: cache / "one", "broken": fail})
-    monkeypatch.setattr(images, "USUAL", ("one", "broken"))
 
 
 def test_each_image_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     assert images.main(["one"]) == 0
     assert "image 1 of 1, one: ready after 0 s" in caplog.text
-
-
-def test_the_names_can_be_listed(capsys: pytest.CaptureFixture[str]) -> None:
-    assert images.main(["--list"]) == 0
-    assert capsys.readouterr().out == "one broken\n"
 
 
 def test_a_failure_is_one_line(capsys: pytest.CaptureFixture[str]) -> None:

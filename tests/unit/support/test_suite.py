@@ -1,17 +1,17 @@
-"""The verdict of ``./run test``, and what it writes down."""
+"""The verdict of ``./run test``."""
 
 import os
 from pathlib import Path
 
 import pytest
 
-from tests.support import passes, suite
+from tests.support import suite
 from tests.support.lanes import Runner, Step
 from tests.support.shards import SHARDS
 
 
-def step(script: str, *, prepares: bool = False) -> Step:
-    return Step(("sh", "-c", script, "pytest"), prepares)
+def step(script: str) -> Step:
+    return Step(("sh", "-c", script, "pytest"))
 
 
 @pytest.mark.parametrize(("first", "beside", "passed"), [(0, 0, True), (1, 0, False), (0, 1, False), (0, 5, True)])
@@ -28,33 +28,17 @@ def test_a_step_that_fails_is_not_tried_again(tmp_path: Path) -> None:
     assert (tmp_path / "runs").read_text() == "ran\n"
 
 
-def test_tests_do_not_run_without_their_images(tmp_path: Path) -> None:
-    assert not Runner().run([[step("exit 1", prepares=True), step(f"touch {tmp_path}/ran")]])
-    assert not (tmp_path / "ran").exists()
-
-
 def test_a_run_without_any_test_is_noticed() -> None:
     runner = Runner()
-    runner.run([[step("exit 0", prepares=True), step("exit 5")]])
+    runner.run([[step("exit 5")]])
     assert not runner.tested
 
 
-@pytest.mark.parametrize(
-    ("code", "options", "dry_run", "noted"),
-    [(0, [], False, True), (1, [], False, False), (0, ["-k", "x"], False, False), (0, [], True, False)],
-)
-def test_only_a_whole_shard_that_passes_is_noted(
-    monkeypatch: pytest.MonkeyPatch, code: int, options: list[str], dry_run: bool, noted: bool
-) -> None:
-    written = []
+@pytest.mark.parametrize("code", [0, 1])
+def test_a_shard_runs_under_the_rules_of_ci(monkeypatch: pytest.MonkeyPatch, code: int) -> None:
     monkeypatch.setenv("CI", "false")
-    monkeypatch.setattr(suite.Plan, "shard", lambda *_: [[step(f"exit {code}")]])
-    monkeypatch.setattr(passes, "commit_under_test", lambda: "0123abcd")
-    monkeypatch.setattr(passes, "note", lambda name, commit, _seconds: written.append((name, commit)))
-    failed = suite.run_shards(SHARDS[:1], options, Runner(dry_run=dry_run))
-    assert written == ([(SHARDS[0].name, "0123abcd+cache")] if noted else [])
-    assert bool(failed) is (code != 0)
-    assert os.environ["CI"] == "true"
+    monkeypatch.setattr(suite.Plan, "shard", lambda *_: [[step(f"$CI && exit {code}")]])
+    assert suite.run_shard([SHARDS[0].name], Runner()) is (code == 0)
 
 
 def test_without_root_the_last_lines_say_that_nothing_real_was_patched(monkeypatch: pytest.MonkeyPatch) -> None:
