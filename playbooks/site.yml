@@ -2,8 +2,8 @@
 # A control plane, agents that trust it, and their schedules, in one run; a second one changes nothing.
 #
 #   ansible-playbook playbooks/site.yml --inventory site-inventory.yml \
-#     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.7.0.tar \
-#     --extra-vars agent_package=dist/nanny-agent_0.7.0_amd64.deb \
+#     --extra-vars control_plane_wheelhouse=dist/nanny-ops-0.8.0.tar \
+#     --extra-vars agent_package=dist/nanny-agent_0.8.0_amd64.deb \
 #     --extra-vars '{"agent_policy": {"own_scripts": []}}'
 #
 # That policy allows patches, with only the scripts that came with the agent.

@@ -32,6 +32,7 @@ REVISIONS = {
     "0.4.0": "0052",
     "0.5.0": "0054",
     "0.6.0": "0058",
+    "0.7.0": "0061",
 }
 #: The tables of which no migration may lose a row.
 KEPT = ("agents", "guests", "notification_targets", "operations", "package_exceptions", "schedules", "users")
@@ -99,7 +100,7 @@ def test_the_data_of_a_release_is_migrated_whole(version: str, tmp_path: Path) -
 
 
 @pytest.mark.postgres
-@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"notification_targets"})])
+@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"package_exceptions"})])
 def test_the_data_of_a_recent_release_is_migrated_whole_on_postgres(
     version: str, empty: set[str], postgres_url: str, tmp_path: Path
 ) -> None:

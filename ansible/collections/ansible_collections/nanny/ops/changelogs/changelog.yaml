@@ -275,3 +275,7 @@ releases:
       name: notification
       namespace: ''
     release_date: '2027-01-02'
+  0.8.0:
+    changes:
+      release_summary: The collection of nanny-ops 0.8.0.
+    release_date: '2027-01-02'
