@@ -2,7 +2,11 @@
 
 from pathlib import Path
 
+import pytest
+
 from tests.unit.patch_scripts.apt_parts import call
+
+pytestmark = pytest.mark.safeguard
 
 REPOSITORIES = {
     "main": "v=12.11,o=Debian,a=oldstable,n=bookworm,l=Debian",
