@@ -2,12 +2,19 @@
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from nanny_ops.cli.node.join.allowance import RULES
 from nanny_ops.machine.interface.plan import HookScript, Plan
+from nanny_ops.machine.trust import downgrade
+from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol.agents.policy import PolicyReport, refuses_downgrade
+from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
+from nanny_ops.protocol.updater import UpdaterPlan
 from tests.unit.helper.test_authorizer import KEYS, make, refused
 from tests.unit.helper.test_own_scripts import APT, STRICT, TRUSTED
 
@@ -51,3 +58,32 @@ def test_arguments_cannot_bypass_the_record_where_any_are_allowed(tmp_path: Path
     hook = HookScript(stage="pre", script_id="apt-1", script=APT.script, sha256=APT.sha256, argv=[argument])
     for job in (replace(APT, argv=[argument]), replace(APT, plan=Plan(hooks=[hook]))):
         assert "--downgrade" in refused(authorizer, job)[1]
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_refused"),
+    [
+        ({"images": ImagePlan(), "updaters": UpdaterPlan()}, False),
+        ({"images": ImagePlan(update=True)}, True),
+        ({"updaters": UpdaterPlan(run=True)}, True),
+        ({"plan": replace(ORDER.plan, rehearse=True)}, True),
+        ({"plan": replace(ORDER.plan, release_upgrade=ReleaseUpgrade())}, True),
+        ({"argv": ["--verbose", "--downgrade=vim=2=="]}, True),
+        ({"argv": ["--downgrade"], "script": b"#!/bin/sh", "plan": None}, False),
+    ],
+)
+def test_a_downgrade_is_refused_if_it_would_change_anything_else(fields: dict[str, Any], is_refused: bool) -> None:
+    assert bool(downgrade.refusal(Policy(), replace(ORDER, **fields))) is is_refused
+
+
+@pytest.mark.parametrize(("upgrade", "saves"), [(None, True), (ReleaseUpgrade(), False)])
+def test_a_patch_saves_packages_but_a_release_upgrade_does_not(upgrade: ReleaseUpgrade | None, saves: bool) -> None:
+    plan = downgrade.bounded(replace(APT, plan=replace(SAVES, release_upgrade=upgrade)), Policy()).plan
+    assert (plan.save_packages, plan.auto_downgrade) == (saves, saves)
+
+
+@pytest.mark.parametrize("limit", [{"scripts": []}, {"signatures": "offline"}, {"threshold": 2}])
+def test_a_policy_that_limits_scripts_allows_a_downgrade_only_with_rollbacks(limit: dict[str, Any]) -> None:
+    assert refuses_downgrade(PolicyReport(operations=["patch"], **limit), "101")
+    assert not refuses_downgrade(PolicyReport(operations=["patch", "rollback"], **limit), "101")
+    assert not refuses_downgrade(PolicyReport(operations=["patch"]), "101")

@@ -4,10 +4,18 @@ from datetime import UTC, datetime
 
 import pytest
 
-from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage, refusal
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage, refusal, unattended
 
 pytestmark = pytest.mark.safeguard
 NOW = datetime(2027, 1, 4, tzinfo=UTC)
+
+
+def update(*packages: str, is_vendors: bool = False, **fields: str) -> RecentUpdate:
+    """Return an update of packages such as ``app=1=2`` or ``app=1=2=no_room``; the first names its source."""
+    keys = ("name", "old_version", "version", "not_saved")
+    rows = [dict(zip(keys, package.split("="), strict=False)) for package in packages]
+    replaced = [ReplacedPackage(**row, from_distribution=not is_vendors) for row in rows]
+    return RecentUpdate(packages=replaced, **{"source": replaced[0].name, "installed_at": "2027-01-02T02:00Z"} | fields)
 
 
 @pytest.mark.parametrize(
@@ -16,6 +24,7 @@ NOW = datetime(2027, 1, 4, tzinfo=UTC)
         ("postgresql-15", "15.18-0+deb12u1", "15.20-0+deb12u1", True, None),
         ("mariadb-server", "1:10.5.23+maria~deb12", "1:10.11.6+maria~deb12", False, "vendor"),
         ("nginx", "1.22.1-9", "1.22.1-9+local1", False, None),
+        ("libc6:i386", "2.36-9", "2.36-9+deb12u1", True, None),
         ("nginx", "1.22.1-9", "1:1.22.1-9", False, "vendor"),
         ("native", "12.4+deb12u5", "12.4+deb12u5+local1", False, None),
         ("native", "1.0+git1", "1.0+git2", False, "vendor"),
@@ -33,7 +42,7 @@ def test_only_an_update_that_migrates_nothing_goes_back_without_more_ado(
 ) -> None:
     package = ReplacedPackage(name=name, old_version=old, version=new, from_distribution=from_distribution)
     updates = [RecentUpdate(source="source", packages=[package], installed_at="2027-01-02T02:00Z")]
-    for asked in (name, "source"):
+    for asked in (name, name.partition(":")[0], "source"):
         found = refusal(asked, updates, NOW)
         assert (found and found.code) == code
     assert (refusal(name, updates, NOW, allow_vendor=True) is None) is (code in (None, "vendor"))
@@ -44,9 +53,53 @@ def test_only_an_update_that_migrates_nothing_goes_back_without_more_ado(
     [
         ("image:nginx", "apt", "image"),
         ("app:notes", "apt", "updater"),
+        ("linux", "apt", "kernel"),
+        ("linux-generic:amd64", "apt", "kernel"),
         ("vim", "dnf", "manager"),
         ("vim", "apt", "unknown"),
     ],
 )
 def test_a_name_without_a_saved_package_is_refused(name: str, manager: str, code: str) -> None:
     assert refusal(name, [], NOW, manager=manager).code == code
+
+
+@pytest.mark.parametrize(
+    ("second", "code"),
+    [
+        (update("app=1=2", installed_at="2026-12-21T00:01Z"), None),
+        (update("app=1=2", installed_at="2026-12-21T00:00Z"), "expired"),
+        (update("app=1=2", installed_at=""), "expired"),
+        (update("app=1=2", "lib=1=2=no_room"), "not_saved"),
+        (update("lib=1=2", "app=1=2=no_room"), "not_saved"),
+        (update("app-other=1=2=no_room"), None),
+        (update("app=1=2", "linux-image-amd64=1=2"), "kernel"),
+        (update("app=1-1=1-2", "lib=1-1=2-1", is_vendors=True), "vendor"),
+        (update("app=1-1=1-2", "added==2", "removed=1=", is_vendors=True), None),
+    ],
+)
+def test_any_package_of_any_update_with_that_name_can_refuse_it(second: RecentUpdate, code: str | None) -> None:
+    found = refusal("app", [update("app-doc=1=2", source="app"), second], NOW)
+    assert (found and found.code) == code
+    assert second.is_vendor_release is (code == "vendor")
+
+
+@pytest.mark.parametrize(
+    ("suspects", "sources", "why"),
+    [
+        ("b a-lib a", "b a", ""),
+        ("d c b a", "d c b", ""),
+        ("a db b", "a", "db was not downgraded. db 2 counts as a vendor's release, and may have migrated its data."),
+        ("vim a", "", "vim was not downgraded. It is not saved."),
+        ("", "", "Nothing was downgraded, since no update is a likely cause."),
+    ],
+)
+def test_the_night_tries_three_sources_at_most_and_none_behind_a_refused_one(
+    suspects: str, sources: str, why: str
+) -> None:
+    updates = [*(update(f"{name}=1=2", f"{name}-lib=1=2") for name in "abcd"), update("db=1=2", is_vendors=True)]
+    assert unattended(suspects.split(), updates, NOW) == (sources.split(), why)
+
+
+@pytest.mark.parametrize(("suspects", "sources"), [([], ["app"]), (["vim"], [])])
+def test_the_only_update_is_tried_unless_something_else_is_suspected(suspects: list[str], sources: list[str]) -> None:
+    assert unattended(suspects, [update("app=1=2")], NOW)[0] == sources

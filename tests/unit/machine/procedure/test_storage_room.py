@@ -15,12 +15,12 @@ from nanny_ops.errors import (
     SnapshotImpossible,
 )
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure import disk_space, protection_check
+from nanny_ops.machine.procedure import disk_space, protection_check, storage_room
 from nanny_ops.machine.proxmox import snapshot, thin_pool
 from nanny_ops.machine.proxmox.guest_location import Guest
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
-from nanny_ops.protocol.pve.protection import system_storages
+from nanny_ops.protocol.pve.protection import StorageSetup, system_storages
 from tests.fakes.guest_node import GuestNode
 from tests.recorded.thin_pool import STATUS, THIN_POOLS
 from tests.unit.machine.procedure.stage import Play, ended
@@ -292,3 +292,69 @@ def test_a_threshold_of_100_percent_is_no_limit(lvm_conf: dict[str, int], thresh
     lvm_conf["threshold"] = threshold
     (pool,) = thin_pool.pools_of(ThinNode(pool=ROOMY), GUEST)
     assert bool(thin_pool.threshold_shortage(pool, 200 * GIB)) is is_short
+
+
+@dataclass
+class NodeWithStorages(GuestNode):
+    """Its guest has the root on storage a, /var on b, and media on c; None stands for a storage without figures."""
+
+    conf: dict[str, Any] = field(
+        default_factory=lambda: {"rootfs": "a:1,size=4G", "mp0": "b:2,mp=/var,size=4G", "mp1": "c:3,mp=/media,size=4G"}
+    )
+    free: tuple[int | None, ...] = (None, None, None)
+    kinds: tuple[str, ...] = ("btrfs", "btrfs", "btrfs")
+    of_cluster: tuple[dict[str, Any], ...] = ()
+
+    def get(self, path: str, /, **parameters: Any) -> Any:
+        if parameters.get("type") == "storage":
+            return self.of_cluster
+        if path == "storage":
+            return [{"storage": name, "type": kind} for name, kind in zip("abc", self.kinds, strict=True)]
+        free = {f"nodes/pve1/storage/{name}/status": one for name, one in zip("abc", self.free, strict=True)}
+        return {"active": 1, "avail": free[path]} if path in free else super().get(path, **parameters)
+
+
+@pytest.mark.parametrize(
+    ("node", "told"),
+    [
+        (NodeWithStorages(free=(3 * GIB, 4 * GIB, 2 * GIB)), 3 * GIB),
+        (NodeWithStorages(free=(500 * GIB, 3 * GIB, 2 * GIB)), 3 * GIB),
+        (NodeWithStorages(free=(0, 3 * GIB, 2 * GIB), kinds=("lvm", "btrfs", "btrfs")), 3 * GIB),
+        (NodeWithStorages(free=(storage_room.AMPLE, 500 * GIB, 2 * GIB)), 0),
+    ],
+)
+def test_the_tightest_storage_that_the_update_fills_limits_the_script(
+    tmp_path: Path, node: GuestNode, told: int
+) -> None:
+    context = Play(tmp_path, PREFER, node).context()
+    storage_room.check(context, context.pve)
+    assert (context.journal.facts.storage_free or 0) == told
+
+
+@pytest.mark.parametrize(
+    ("plan", "free", "end"),
+    [
+        (Plan(), (GIB, GIB, 0), ""),
+        (Plan(), (GIB - 1, GIB, GIB), StepEnd.NO_WAY_BACK),
+        (Plan(), (None, GIB - 1, GIB), StepEnd.NO_WAY_BACK),
+        (PREFER, (GIB, GIB, GIB - 1), StepEnd.NO_WAY_BACK),
+    ],
+)
+def test_each_storage_needs_room_if_it_gets_the_update_or_a_snapshot(
+    tmp_path: Path, plan: Plan, free: tuple[int | None, ...], end: str
+) -> None:
+    assert end_of(Play(tmp_path, plan, NodeWithStorages(free=free))) == end
+
+
+def test_a_storage_without_figures_gets_those_that_the_cluster_has_for_it_on_this_node(tmp_path: Path) -> None:
+    sizes = [("pve2", "a", 90), ("pve1", "b", 80), ("pve1", "a", 10), ("pve1", "c", 0)]
+    rows = tuple({"node": node, "storage": name, "maxdisk": size, "disk": 7} for node, name, size in sizes)
+    context = Play(tmp_path, PREFER, NodeWithStorages(of_cluster=rows)).context()
+    assert [storage_room.read(context, context.pve, name) for name in "acc"] == [storage_room.Room(3, 10), None, None]
+    assert context.notes == ["The free space of storage c is unknown."]
+
+
+@pytest.mark.parametrize(("sparse", "kind", "needed"), [(0, "qemu", 0), (0, "lxc", GIB), (1, "qemu", GIB)])
+def test_only_a_reserved_disk_of_a_vm_needs_no_room_on_zfs(sparse: int, kind: str, needed: int) -> None:
+    setup = StorageSetup.of({"storage": "tank", "type": "zfspool", "sparse": sparse})
+    assert setup.room_for_patch(kind, 500 * GIB, is_written=True, has_snapshot=False) == needed

@@ -5,9 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.procedure.downgrade import saving
+from nanny_ops.machine.procedure.downgrade import reporting, saving
 from nanny_ops.machine.procedure.downgrade.record import FOLDER
-from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
+from nanny_ops.machine.run import ProcessResult
+from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch import PackageChange
+from nanny_ops.protocol.patch_report import Protection
+from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
+from tests.unit.machine.procedure.stage import ended
 
 pytestmark = pytest.mark.safeguard
 DAY = 86_400
@@ -108,3 +114,115 @@ def test_saving_gets_a_tenth_of_a_short_time_limit(guest: AptGuest, seconds: int
     guest.patch("2")
     context = guest.workflow().context
     assert saving.options(replace(context, job=replace(context.job, timeout_seconds=seconds)))[1:] == limit
+
+
+def test_only_the_named_source_goes_back_with_all_its_packages_and_their_recorded_checksums(guest: AptGuest) -> None:
+    guest.versions.update({"tls": "1", "tls-lib": "0"})
+    guest.patch("2")
+    assert guest.downgrade(packages=["tls", "vim"]).outcome == "refused"
+    assert guest.downgrade(packages=["tls-lib"]).reason.startswith("Downgraded to tls 1.")
+    assert guest.options[1:] == [["--downgrade=tls=2=1=tls1", "--downgrade=tls-lib=2=0=tls-lib0"]]
+    assert guest.downgrade().outcome == "ok"
+
+
+def test_the_record_of_one_guest_allows_nothing_for_another_or_for_the_host(guest: AptGuest) -> None:
+    guest.patch("2")
+    guest.play.api = False
+    for vmid, outcome in ((102, "refused"), (None, "refused"), (101, "ok")):
+        guest.job["vmid"] = vmid
+        assert guest.downgrade().outcome == outcome
+
+
+def test_an_order_is_refused_if_one_of_its_updates_is_of_another_patch(guest: AptGuest) -> None:
+    guest.patch("2")
+    guest.versions["tls"] = "1"
+    guest.patch("2")
+    for patch_ids, outcome in ((["op-1"], "refused"), (["op-2"], "refused"), (["op-1", "op-2"], "ok")):
+        assert guest.downgrade(packages=["app", "tls"], patch_ids=patch_ids).outcome == outcome
+
+
+@pytest.mark.parametrize(
+    ("protection", "outcome"),
+    [
+        (Protection(kind="backup", ours=True), "ok"),
+        (Protection(kind="backup"), "unprotected"),
+        (Protection(kind="none", ours=True, why_not="The pool is full."), "unprotected"),
+    ],
+)
+def test_one_vendors_release_among_the_updates_needs_a_copy_that_this_job_has_made(
+    guest: AptGuest, protection: Protection, outcome: str
+) -> None:
+    guest.origin, guest.versions["tls"] = "vendor", "1"
+    guest.patch("2")
+    guest.facts["protection"] = protection
+    result = guest.downgrade(packages=["tls", "app"], allow_vendor=True)
+    assert result.outcome == outcome
+    assert f"backup. {protection.why_not or 'Nothing'}" in result.reason or outcome == "ok"
+
+
+def test_a_script_without_the_option_is_not_run(guest: AptGuest) -> None:
+    guest.patch("2")
+    guest.job["script"] = b"#!/bin/sh\n"
+    assert (guest.downgrade().outcome, guest.version) == ("refused", "2")
+
+
+@pytest.mark.parametrize(
+    ("answer", "outcome"),
+    [
+        (ended(0, b"app installed 1\napp-lib installed 1\n"), "refused"),
+        (ended(0, b"app unpacked 1\napp-lib installed 1\n"), "ok"),
+        (ended(0, b"app config-files 2\n"), "refused"),
+        (ended(2, b"app installed 2\n"), "agent_error"),
+        (ended(0, b"app installed 2\n" + b" " * 200_000), "agent_error"),
+    ],
+)
+def test_a_downgrade_begins_only_if_dpkg_shows_the_update_or_unfinished_work(
+    guest: AptGuest, answer: ProcessResult, outcome: str
+) -> None:
+    guest.versions["app-lib"] = "1"
+    guest.patch("2")
+    guest.dpkg_answer = answer
+    assert guest.downgrade().outcome == outcome
+    assert guest.downgrade(packages=["vim"]).outcome == "refused"
+
+
+@pytest.mark.parametrize(
+    ("result", "outcome", "reason", "sources"),
+    [
+        (REFUSED, "refused", "It is held.", []),
+        (RunResult(Outcome.TARGET_LOST, "It is gone."), "target_lost", "It is gone.", []),
+        (
+            replace(FAILED, done=ended(100, output([], [{"name": "tls", "version": "1"}]))),
+            "script_failed",
+            "dpkg",
+            ["tls"],
+        ),
+        (RunResult(Outcome.OK, "", ended(0, output())), "ok", "Downgraded", ["app", "tls"]),
+    ],
+)
+def test_a_result_names_only_the_updates_that_have_gone_back(
+    guest: AptGuest, result: RunResult, outcome: str, reason: str, sources: list[str]
+) -> None:
+    guest.versions["tls"], guest.results[2] = "1", result
+    guest.patch("2")
+    found = guest.downgrade(packages=["app", "tls"])
+    assert (found.outcome, [one.source for one in guest.report.downgraded]) == (outcome, sources)
+    assert reason in found.reason
+
+
+def test_a_downgrade_that_was_rolled_back_reports_no_change_of_the_updates(guest: AptGuest) -> None:
+    guest.patch("2")
+    guest.facts["rolled_back"] = True
+    guest.downgrade()
+    assert (guest.report.downgraded, guest.report.recent_updates) == ([], None)
+
+
+def test_an_older_version_is_not_listed_as_an_upgrade_or_a_fix(guest: AptGuest) -> None:
+    guest.patch("2")
+    guest.downgrade()
+    changes = [
+        PackageChange(name="app", version="1", action="upgrade", security=True),
+        PackageChange(name="new", version="", action="remove"),
+    ]
+    listed = reporting.packages(guest.workflow().context, changes)
+    assert [(one.action, one.security) for one in listed] == [("downgrade", None), ("remove", None)]

@@ -1,7 +1,9 @@
 """The copy of the record follows a guest through its cluster, and no trouble with it harms a patch."""
 
 import errno
+import os
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -77,3 +79,27 @@ def test_only_an_installed_agent_writes_to_the_usual_mount_point(
         monkeypatch.setattr(record_file, "_INSTALLED", str(guest.node_dir))
     guest.patch("2")
     assert shared.exists() is is_installed
+
+
+def test_a_copy_that_has_become_too_large_is_removed(shared: Path) -> None:
+    record_file.write_shared(shared / "101", bytes(record_file.MAX_SHARED))
+    assert (shared / "101").exists()
+    for _ in range(2):
+        record_file.write_shared(shared / "101", bytes(record_file.MAX_SHARED + 1))
+    assert not (shared / "101").exists()
+
+
+def test_the_record_of_another_guest_is_removed_only_after_14_days(shared: Path) -> None:
+    for name, days in {"101": 13.9, "102": 14.1}.items():
+        record_file.write(shared / name, b"old")
+        os.utime(shared / name, (time.time() - days * 86_400,) * 2)
+    assert record_file.write(shared / "103", b"newer") == len(b"oldnewer")
+    assert sorted(path.name for path in shared.iterdir()) == ["101", "103"]
+
+
+def test_each_guest_of_a_cluster_has_its_own_copy_and_a_host_has_none(guest: AptGuest, shared: Path) -> None:
+    for vmid, path in ((101, shared / "101"), (None, None), (102, shared / "102")):
+        guest.job["vmid"] = vmid
+        assert record_file.shared_path(guest.workflow().context) == path
+    (guest.pmxcfs / ".members").write_text("{}")
+    assert record_file.shared_path(guest.workflow().context) is None
