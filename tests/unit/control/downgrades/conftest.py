@@ -1,4 +1,4 @@
-"""The node that the tests of downgrades share."""
+"""The node and the guest that the tests of downgrades share."""
 
 from datetime import datetime
 
@@ -6,6 +6,7 @@ import pytest
 from fastapi.testclient import TestClient
 
 from tests.unit.control.downgrades.site import Node
+from tests.unit.control.downgrades.stored_guest import Guest
 
 
 @pytest.fixture
@@ -13,3 +14,8 @@ def node(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> N
     made = Node(fleet, now)
     monkeypatch.setitem(vars(fleet.app.state.control), "clock", lambda: made.now)
     return made
+
+
+@pytest.fixture
+def guest(monkeypatch: pytest.MonkeyPatch) -> Guest:
+    return Guest(monkeypatch)

@@ -132,6 +132,7 @@ def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node:
     assert node.story().summary == "It needs no repair since a downgrade."
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("breaks_at_night", [False, True])
 def test_a_search_installs_the_innocent_update_again_and_never_rolls_back(node: Node, breaks_at_night: bool) -> None:
     node.breaks_at_night = breaks_at_night
@@ -182,6 +183,7 @@ def test_a_search_follows_the_admins_probe_only_if_that_fails(node: Node, guilty
     assert (run["outcome"], run["changed"]) == (outcome, bool(guilty))
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("has_begun", [False, True])
 def test_a_cancelled_downgrade_finishes_only_a_running_step(node: Node, has_begun: bool) -> None:
     node.monday("nginx")

@@ -85,6 +85,7 @@ def test_a_refusal_says_what_to_do_instead(node: Node, facts: dict[str, Any], re
     assert advice in answer.text
 
 
+@pytest.mark.safeguard
 def test_an_expired_update_the_policy_and_an_old_agent_refuse_it(node: Node) -> None:
     node.patch()
     node.recent["acl"] = replace(node.recent["acl"], installed_at=stamp(node.now - timedelta(days=15)))
@@ -111,6 +112,7 @@ def test_an_invalid_request_is_rejected(node: Node, fields: dict[str, Any]) -> N
     assert node.place(**fields).json()["error"]["code"] == "VALIDATION_ERROR"
 
 
+@pytest.mark.safeguard
 def test_a_vendors_release_asks_for_a_new_backup_and_the_admins_exceptions_stay(node: Node) -> None:
     node.replaced = {}
     node.patch(restart_except=["postgresql*"])

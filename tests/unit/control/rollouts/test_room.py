@@ -3,17 +3,27 @@
 from collections import Counter
 from dataclasses import replace
 from datetime import datetime
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 from nanny_ops.control.admin import runtime_setting
-from nanny_ops.control.db.database import Database
+from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.control.orders import watched
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.rollouts import plan as rollout_plan
+from nanny_ops.control.rollouts import room
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic import careful
 from tests.fakes.simulated_fleet import TEAM, SimulatedFleet
+from tests.unit.control.rollouts.stored_run import Orders, target
 from tests.unit.control.rollouts.test_clients import learn
 
+pytestmark = pytest.mark.safeguard
 FROM_ONE = [{"concurrency": 1, "widen": True}]
 FROM_SIX = [{"concurrency": 6, "widen": True}]
 PROTECTED = {"mode": "apply", "protect": "prefer-snapshot", "backup_storage": "nas"}
@@ -97,3 +107,105 @@ def test_a_client_does_not_overtake_a_server_that_waits_for_its_node(seven: Simu
 def test_a_careful_schedule_widens_the_rings_without_a_concurrency() -> None:
     rings = careful.schedule({"rings": [{"percent": 10, "concurrency": 4}, {"percent": 50, "widen": False}, {}]})
     assert [ring.get("widen") for ring in rings["rings"]] == [None, False, True]
+
+
+#: The state and the step of a guest.
+STATES = {
+    "passed": ("succeeded", "patch"),
+    "failed": ("failed", "patch"),
+    "runs": ("running", "patch"),
+    "unchecked": ("pending", "probe"),
+    "next": ("pending", "patch"),
+    "reboots": ("pending", "reboot"),
+}
+#: Guests with their updates and storages. The first width is 1, and a storage takes one patch at a time.
+ADMITS_THE_LAST = {
+    "passed tls=2, runs tls=2, next tls=2": True,
+    "failed tls=2, runs tls=2, next app=2": False,
+    "passed tls=2, runs tls=3, next tls=3": False,
+    "passed tls=2, runs tls=3, next tls=4": True,
+    "passed tls=2, unchecked tls=3, next tls=3": False,
+    "passed tls=2, next tls=3, next tls=3": True,
+    "passed tls=2, runs tls=3, reboots tls=3": True,
+    "passed tls=2, failed tls=3, runs tls=3, next tls=3": False,
+    "passed tls=2, runs tls=3, next tls=3 app=2": False,
+    "passed tls=2, passed app=2, runs tls=2 app=2, next tls=2 app=2": True,
+    "passed tls=2, runs unknown, next unknown": False,
+    "passed tls=2, runs image, next image": False,
+    "passed tls=2, runs updater, next updater": False,
+    "passed, runs @a, next @b @c": True,
+    "passed, runs @b, next @a @b": False,
+    "passed, runs @a @b, next @a @c": False,
+}
+
+
+def planned(words: list[str]) -> SimpleNamespace:
+    packages = [SimpleNamespace(name=word[:3], version=word[4:]) for word in words if "=" in word]
+    return SimpleNamespace(
+        packages=None if "unknown" in words else packages,
+        image_updates=[word for word in words if word == "image"],
+        application_updates=[word for word in words if word == "updater"],
+        storages=[word for word in words if word.startswith("@")],
+    )
+
+
+def admits_the_last(run: Run, monkeypatch: pytest.MonkeyPatch, guests: str) -> bool:
+    rows = [guest.split() for guest in guests.split(", ")]
+    targets = rollout_store.targets_among(run.tx, run.order.id, None)
+    targets.sort(key=lambda one: one.position)
+    entries = []
+    for one, (state, *words) in zip(targets, [["next"]] * (len(targets) - len(rows)) + rows, strict=True):
+        one.state, one.step = STATES[state]
+        rollout_store.save_target(run.tx, one)
+        entries.append((one, planned(words)))
+    monkeypatch.setattr(rollout_plan, "load", lambda *_: SimpleNamespace(entries=entries))
+    run.progress.plan_hash = guests
+    fleet = SimpleNamespace(dependencies=SimpleNamespace(servers=lambda _place: []))
+    return room.of(run, fleet).admits(targets[-1])
+
+
+@pytest.mark.parametrize(
+    ("ring", "cases"),
+    [
+        (FROM_ONE[0], ADMITS_THE_LAST),
+        (
+            {"concurrency": 2, "widen": True},
+            {
+                "passed, runs tls=2, runs app=2, next tls=2 app=2": True,
+                "passed, runs tls=2 app=2, runs app=2, next tls=2 app=2": False,
+            },
+        ),
+        ({"concurrency": 2}, {"runs @a, next @a": True, "passed, runs, runs, next": False}),
+    ],
+)
+def test_a_guest_begins_only_if_its_ring_each_untried_version_and_each_storage_have_room(
+    seven: SimulatedFleet, monkeypatch: pytest.MonkeyPatch, ring: dict[str, Any], cases: dict[str, bool]
+) -> None:
+    configure(seven, patch_storage_limit=1)
+    key = seven.start(rings=[ring])
+
+    def ask(tx: Tx) -> dict[str, bool]:
+        run = Run.load(tx, order_store.find(tx, key), seven.now)
+        return {guests: admits_the_last(run, monkeypatch, guests) for guests in cases}
+
+    assert seven.database.write_now(ask) == cases
+
+
+@pytest.mark.parametrize(
+    ("state", "probes", "admits"),
+    [
+        ("patch", [{"kind": "services"}], False),
+        ("watch", [{"kind": "services"}], True),
+        ("watch", [], False),
+        ("clone", [], True),
+    ],
+)
+def test_only_a_watch_of_services_or_a_try_on_a_clone_leaves_its_place_to_another_guest(
+    orders: Orders, monkeypatch: pytest.MonkeyPatch, state: str, probes: list[Any], admits: bool
+) -> None:
+    monkeypatch.setattr(rollout_store, "in_state", lambda *_: [target(state="running")] * 2)
+    monkeypatch.setattr(watched, "among", lambda _tx, keys: set(keys) if state == "watch" else set())
+    monkeypatch.setattr(room, "is_on_clone", lambda *_: state == "clone")
+    run = orders.run(policy={"mode": "apply", "probes": probes})
+    run.ring.concurrency = 2
+    assert room.of(run, None).admits(target(position=1)) is admits

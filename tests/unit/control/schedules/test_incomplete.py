@@ -50,6 +50,7 @@ class Fleet(PackagedFleet):
         return replace(found, success=False, outcome="partial", reason="The cache answers 503.", report=report)
 
 
+@pytest.mark.safeguard
 def test_canary_gets_a_download_that_failed_once_and_nothing_needs_attention(database: Database, now: datetime) -> None:
     fleet = Fleet(database, now, "wiki")
     fleet.outages["shop"] = 1
@@ -193,6 +194,7 @@ def test_harm_doubt_and_the_rule_to_wait_still_halt_the_run(
     assert "halted" in fleet.last_report().title
 
 
+@pytest.mark.safeguard
 def test_harm_to_the_next_canary_halts_and_ends_the_tries_of_the_first(database: Database, now: datetime) -> None:
     fleet = Fleet(database, now, "wiki", "mail")
     fleet.outages["shop"] = ALWAYS

@@ -1,0 +1,258 @@
+"""Which updates a request takes back, and on which terms."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.accounts.store.team_store import DEFAULT
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import steps
+from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.target import Target
+from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.agents.policy import PolicyReport
+from nanny_ops.protocol.downgrade import Downgrade
+from nanny_ops.protocol.logic.careful import ANY_STORAGE
+from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.text.clock import stamp
+from tests.unit.control.downgrades.site import Node
+from tests.unit.control.downgrades.stored_guest import APP, PLACE, TLS, Guest
+from tests.unit.protocol.test_downgrade import NOW, update
+
+pytestmark = pytest.mark.safeguard
+
+
+PORT = Probe(kind="tcp", port=80)
+VENDORS = update("db=1=2", is_vendors=True)
+DAY = timedelta(days=1)
+
+
+@pytest.mark.parametrize(
+    ("names", "sources"),
+    [("app", "app"), ("app=2", "app"), ("app=3", ""), ("app=3 lib", "tls"), ("tls=2", "tls"), ("back app", "app")],
+)
+def test_a_name_is_skipped_if_it_has_another_version_or_is_downgraded_already(
+    guest: Guest, names: str, sources: str
+) -> None:
+    guest.install(app="2", vim="3")
+    guest.change(downgraded=[update("back=1=2"), update("app=1=1.5")])
+    assert guest.prepare(*names.split()).progress.waiting == sources.split()
+
+
+@pytest.mark.parametrize(
+    ("name", "manager", "advice"),
+    [
+        ("db", "", "--allow-vendor"),
+        ("vim:i386", "apt", "No careful patch"),
+        ("tsl", "apt", "Did you mean tls"),
+        ("redis:7", "apt", "An image"),
+        ("tls", "dnf", "dnf downgrade"),
+        ("libc:i386", "apt", "is not saved"),
+    ],
+)
+def test_one_name_that_cannot_go_back_refuses_the_request(guest: Guest, name: str, manager: str, advice: str) -> None:
+    guest.install(manager, vim="3")
+    guest.change(updates=[APP, TLS, VENDORS, update("libc:i386=1=2=no_room")])
+    with pytest.raises(Conflict, match=advice):
+        guest.prepare("app", name)
+
+
+@pytest.mark.parametrize(
+    ("names", "fields"),
+    [
+        ([], {}),
+        *((["app", name], {}) for name in ("a\0", "a b", "a=")),
+        ([], {"search": True, "allow_vendor": True}),
+        (["app"], {"probes": [PORT, Probe(kind="command", argv=["true"])]}),
+    ],
+)
+def test_a_request_with_an_odd_name_or_a_risky_option_is_invalid(
+    guest: Guest, names: list[str], fields: dict[str, Any]
+) -> None:
+    with pytest.raises(ValidationFailed):
+        guest.prepare(*names, **fields)
+
+
+def test_only_an_open_downgrade_of_the_same_guest_refuses_another(guest: Guest) -> None:
+    for place in (("far", "lxc:100"), ("lab", "lxc:101")):
+        guest.add_downgrade(Progress(), place=place)
+        assert guest.prepare("app").progress.waiting == ["app"]
+    guest.add_downgrade(Progress())
+    with pytest.raises(Conflict, match="has not ended"):
+        guest.prepare("app")
+
+
+def test_an_agent_without_the_feature_gets_neither_plan_nor_step_nor_offer(guest: Guest) -> None:
+    drafts = steps.Drafts(None, guest.machine, guest.prepare("app").spec, "", NOW)
+    assert patch_downgrade.is_allowed(None, guest.agent, "100")
+    guest.agent.features = []
+    assert not patch_downgrade.is_allowed(None, guest.agent, "100")
+    for ask in (lambda: guest.prepare("vim"), lambda: drafts.downgrade([APP])):
+        with pytest.raises(Conflict, match="saves no packages"):
+            ask()
+
+
+def test_the_usual_policy_gets_an_offer_for_a_guest_but_not_for_its_host(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(policies, "get_policy", lambda *_: PolicyReport())
+    assert [patch_downgrade.is_allowed(None, guest.agent, target) for target in ("100", "host")] == [True, False]
+
+
+def test_a_plan_warns_of_each_fix_and_checks_its_probes_before_any_change(guest: Guest) -> None:
+    guest.change(updates=[replace(one, packages=[replace(one.packages[0], security=one is TLS)]) for one in (APP, TLS)])
+    assert guest.prepare("app", "tls", probes=[PORT]).spec.warnings == ["The downgrade of tls removes a security fix."]
+    assert guest.orders.by_id["draft"].request_as(PatchSpec).probes == [PORT]
+
+
+def test_a_search_needs_a_symptom_and_tries_no_vendors_release_nor_a_source_with_a_held_package(guest: Guest) -> None:
+    guest.change(updates=[APP, TLS, VENDORS])
+    guest.holds = ["lib*"]
+    assert guest.prepare(search=True).progress.waiting == ["app"]
+    assert guest.prepare("tls").progress.waiting == ["tls"]
+    with pytest.raises(Conflict, match="is left that a search can try"):
+        guest.prepare("tls", search=True)
+    guest.symptoms = {}
+    with pytest.raises(Conflict, match="No check sees"):
+        guest.prepare(search=True)
+
+
+def test_a_search_tries_the_eight_likeliest_updates(guest: Guest) -> None:
+    guest.change(updates=[update(f"{name}=1=2") for name in "abcdefghi"])
+    assert guest.prepare(search=True).progress.waiting == list("abcdefgh")
+
+
+@pytest.mark.parametrize(
+    ("last", "names", "patched", "waiting", "goes_on"),
+    [
+        ({}, "", NOW - DAY, "", True),
+        ({}, "", NOW, "tls", True),
+        ({}, "app", NOW - DAY, "app", True),
+        ({"probes": [PORT]}, "", NOW - DAY, "app tls", False),
+        ({"symptoms": ["login"]}, "", NOW - DAY, "app tls", False),
+    ],
+)
+def test_a_search_for_the_same_fault_goes_on_and_repeats_only_newer_or_named_updates(
+    guest: Guest, last: dict[str, Any], names: str, patched: datetime, waiting: str, goes_on: bool
+) -> None:
+    back = update("back=1=2")
+    old = Progress(
+        symptoms=last.get("symptoms", ["cart"]), cleared=["app"], skipped=["tls"], on_trial=[update("vim=1=2"), back]
+    )
+    guest.add_downgrade(old, "failed", probes=last.get("probes", []))
+    guest.orders.add("newer", created_at=patched)
+    guest.change(downgraded=[back, update("vim=1=3")])
+    times = [{"update": back, "at": NOW - days * DAY} for days in (2, 1, 3)]
+    guest.status.body[recent_updates.KEY] = msgspec.to_builtins({"search_id": "downgrade", "downgraded": times})
+    found = guest.prepare(*names.split(), search=True).progress
+    assert (found.waiting, found.on_trial, found.changed_at) == (waiting.split(), [back] if goes_on else [], NOW - DAY)
+
+
+@pytest.mark.parametrize("source", ["a", "z"])
+def test_the_admins_choices_in_the_newest_patch_hold_for_the_downgrade(guest: Guest, source: str) -> None:
+    guest.change(updates=[APP, replace(TLS, source=source)])
+    guest.orders.add("older")
+    guest.orders.add("newer", request={"rollback": "never", "restart_except": ["redis*"], "probes": [PORT]})
+    terms = guest.prepare("app", "tls").spec.options
+    assert (terms.rollback, terms.restart_except, terms.probes) == ("never", ["redis*"], [PORT])
+    terms = guest.prepare("app").spec.options
+    assert (terms.rollback, terms.undo_losses, terms.restart_services) == ("auto", True, True)
+    assert terms.probes == [Probe(kind="services")]
+
+
+@pytest.mark.parametrize(
+    ("patch", "allow_vendor", "protection"),
+    [
+        ({}, False, ("prefer-snapshot", "", False)),
+        ({}, True, ("prefer-snapshot", ANY_STORAGE, True)),
+        ({"protect": "require-snapshot"}, True, ("require-snapshot", "", False)),
+        ({"protect": "require-backup", "backup_storage": "nas"}, False, ("require-backup", "nas", False)),
+        ({"protect": "require-backup", "backup_storage": "nas"}, True, ("require-backup", "nas", True)),
+    ],
+)
+def test_a_guest_is_protected_at_least_as_in_its_patch_and_anew_for_a_vendors_release(
+    guest: Guest, patch: dict[str, str], allow_vendor: bool, protection: tuple[str, str, bool]
+) -> None:
+    guest.orders.add("older", request=patch)
+    terms = guest.prepare("app", allow_vendor=allow_vendor).spec.options
+    assert (terms.protect, terms.backup_storage, terms.backup_max_age_hours == 0) == protection
+    guest.change(target=Target())
+    assert guest.prepare("app").spec.options.protect == "none"
+
+
+@pytest.mark.parametrize(("search", "rollback"), [(False, "auto"), (True, "never")])
+def test_a_step_names_its_patches_expires_soon_and_discards_no_data_in_a_search(
+    guest: Guest, search: bool, rollback: str
+) -> None:
+    order = steps.Drafts(None, guest.machine, guest.prepare("app", search=search).spec, "", NOW).downgrade([APP, TLS])
+    spec = order.request_as(PatchSpec)
+    assert (spec.downgrade, spec.rollback) == (
+        Downgrade(packages=["app", "tls"], patch_ids=["newer", "older"]),
+        rollback,
+    )
+    request = guest.orders.by_id["draft"].request
+    assert (request["expires_at"], request["ignore_exclusion"]) == (stamp(NOW + timedelta(hours=1)), False)
+    assert patch_downgrade.is_downgrade(order)
+    assert not patch_downgrade.is_downgrade(replace(order, kind="reboot"))
+
+
+@pytest.mark.parametrize(("more", "added"), [([], []), (["added==3", "removed=1="], ["added=3"])])
+def test_exactly_the_same_versions_come_back_and_only_a_replacement_may_remove(
+    guest: Guest, more: list[str], added: list[str]
+) -> None:
+    drafts = steps.Drafts(None, guest.machine, guest.prepare(search=True).spec, "", NOW)
+    spec = drafts.reinstall([update("app=1=2", *more)]).request_as(PatchSpec)
+    assert (spec.only, spec.limit.versions, spec.protect) == (["app"], ["app=2", *added], "none")
+    assert (spec.dist_upgrade, spec.replace_packages) == (bool(more), bool(more))
+
+
+@pytest.mark.parametrize("check", [None, []])
+def test_the_last_listing_counts_without_the_very_versions_that_were_undone(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, check: list[Any] | None
+) -> None:
+    replacement = update("app=1=2", "added==2")
+    listings = {"check": check, "patch": msgspec.to_builtins([replacement, TLS])}
+    monkeypatch.setattr(patch_store, "recent_updates_of", lambda *_: listings)
+    guest.status.body[recent_updates.KEY] = {"listed_by": "check", "patch_id": "patch"}
+    guest.status.body[failure_history.KEY] = {"undone": [("app", "3"), ("added", "2"), ("lib", "2")]}
+    assert recent_updates.of(SimpleNamespace(cached={}.get), guest.status) == ([replacement] if check is None else [])
+
+
+@pytest.mark.parametrize(("versions", "left"), [({}, [APP, TLS]), ({"app": "3", "tls": "2", "lib": "1"}, [TLS])])
+def test_an_update_stays_downgraded_until_no_package_has_its_old_version(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, versions: dict[str, str], left: list[Any]
+) -> None:
+    monkeypatch.setattr(status_update, "place", lambda *_: PLACE)
+    monkeypatch.setattr(patch_status_store, "find", lambda *_: guest.status)
+    monkeypatch.setattr(patch_status_store, "put", lambda _tx, status: setattr(guest, "status", status))
+    recent_updates.remember(None, guest.orders.add("back"), PatchReport(downgraded=[APP, TLS]), NOW)
+    if versions:
+        guest.install(**versions)
+    recent_updates.remember(None, guest.orders.add("check"), PatchReport(recent_updates=[]), NOW)
+    assert [one.update for one in recent_updates.record_of(guest.status).downgraded] == left
+
+
+def test_a_reported_policy_refuses_the_host_only_while_it_is_recent(node: Node) -> None:
+    def ask(tx: Tx) -> None:
+        policies.ingest(tx, HostAgent("a1", DEFAULT, "a1"), PolicyReport(file="policy.toml"), node.now)
+        agent, last = agent_store.get(tx, "a1", [DEFAULT]), node.now + policies.MAX_REPORT_AGE
+        policies.require_downgrades(tx, agent, 100, last)
+        policies.require_downgrades(tx, agent, None, last + timedelta(seconds=1))
+        with pytest.raises(Conflict, match="host-downgrades"):
+            policies.require_downgrades(tx, agent, None, last)
+
+    node.write(ask)

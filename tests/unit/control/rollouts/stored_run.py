@@ -1,0 +1,71 @@
+"""One moment of a rollout with its orders in memory, for decisions that would take a whole night to reach."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+from typing import Any
+
+import msgspec
+import pytest
+
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.control.rollouts import ring
+from nanny_ops.control.rollouts.state import Run
+from nanny_ops.control.rollouts.store.rollout_store import Progress, Target
+from nanny_ops.control.rollouts.store.target_orders import TargetOrders
+from nanny_ops.protocol.rollout import Ring
+from nanny_ops.protocol.search import SearchRecord, Try
+from tests.fakes.simulated_fleet import TEAM, request
+
+TRIES = {
+    "passed": Try(order_id="", result="passed", updates=1),
+    "failed": Try(order_id="", result="failed", updates=1),
+    "inconclusive": Try(order_id="", result="inconclusive"),
+    "clone": Try(order_id="", result="failed", on_clone=True),
+    "partly": Try(order_id="", result="passed", is_incomplete=True, updates=1),
+    "nothing": Try(order_id="", result="passed", is_incomplete=True),
+}
+
+
+class Orders:
+    """Takes the place of the tables of orders and of their reports."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, now: datetime) -> None:
+        self.now = now
+        self.by_id: dict[str, StoredOrder] = {}
+        self._reports: dict[str, dict[str, Any]] = {}
+        monkeypatch.setattr(order_store, "find", lambda _tx, key: self.by_id.get(key))
+        monkeypatch.setattr(order_store, "get", lambda _tx, key, *_: self.by_id.get(key))
+        monkeypatch.setattr(order_store, "open_of_kind", self._open_of_kind)
+        monkeypatch.setattr(patch_store, "report_of", lambda _tx, key: self._reports.get(key))
+
+    def add(self, key: str, report: dict[str, Any] | None = None, **fields: Any) -> StoredOrder:
+        """Store an order; by default a patch of guest 100 that has just ended."""
+        patch = StoredOrder(key, TEAM, "pve1", "patch", "completed", "lxc:100", {}, "admin", self.now, self.now, NEVER)
+        usual = {"vmid": 100, "outcome": "ok", "started_at": self.now, "finished_at": self.now}
+        fields["request"] = {"mode": "apply"} | msgspec.to_builtins(fields.get("request", {}))
+        self.by_id[key] = replace(patch, **usual | fields)
+        self._reports[key] = msgspec.to_builtins(report or {})
+        return self.by_id[key]
+
+    def run(self, **terms: Any) -> Run:
+        """Return a running rollout with one ring, which goes on after failures."""
+        progress = Progress("rollout", TEAM, "night", "", "", "running", rings=[ring.to_progress(Ring(), 2)])
+        order = self.add("rollout", kind="rollout", status="running")
+        return Run(None, order, progress, request(**{"after_failure": "continue"} | terms), self.now)
+
+    def _open_of_kind(self, _tx: None, _team: str, kind: str) -> Sequence[StoredOrder]:
+        return [one for one in self.by_id.values() if (one.kind, one.status) == (kind, "running")]
+
+
+def target(tries: str = "", **fields: Any) -> Target:
+    """Return guest 100 after some words of ``TRIES``; their patches are p0, p1 and so on."""
+    done = [replace(TRIES[word], order_id=f"p{number}") for number, word in enumerate(tries.split())]
+    rounds = tuple(TargetOrders(patch=one.order_id) for one in done)
+    orders = TargetOrders(rounds=rounds, patch=done[-1].order_id if done else "p0", check="check")
+    search = msgspec.to_builtins(SearchRecord(tries=done)) if done else None
+    verdict = {"level": fields.pop("level", "success"), "search": search}
+    found = Target("rollout", 0, TEAM, 0, "lab", "lxc:100", "shop", "pve1", 60, 0, orders=orders, verdict=verdict)
+    return replace(found, **fields)
