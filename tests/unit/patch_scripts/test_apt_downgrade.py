@@ -112,12 +112,14 @@ def test_a_dry_run_or_a_full_disk_installs_and_pins_nothing(
     assert system.files() == ["app_1", "app_2", *(["app_3"] if is_begun else [])]
 
 
-@pytest.mark.parametrize(("version", "code"), [("2", "0"), ("3", "1")])
-def test_a_downgrade_is_complete_only_if_each_package_has_its_version(system: System, version: str, code: str) -> None:
+@pytest.mark.parametrize(("version", "damage", "code"), [("2", "false", "0"), ("3", "false", "1"), ("2", "true", "1")])
+def test_a_downgrade_is_complete_only_if_each_package_has_its_version_and_none_is_damaged(
+    system: System, version: str, damage: str, code: str
+) -> None:
     system.install("app", version)
     system.install("lib", "2")
     state = "printf '%s\\t3\\t2\\n' app lib | tee planned >asked-plan; cp before after"
-    stand_ins = "report_changes() { : >changed; }; has_new_damage() { false; }"
+    stand_ins = f"report_changes() {{ : >changed; }}; has_new_damage() {{ {damage}; }}"
     assert system.run(f"{state}; {stand_ins}; complete_downgrade; echo $?") == [code]
 
 
@@ -137,3 +139,19 @@ def test_the_version_that_was_taken_back_is_pinned_until_it_or_a_newer_one_is_in
         system.install(name, version)
     assert len(system.run("dry_run=true; drop_outdated_pins; pinned_downgrades")) == 3
     assert system.run("drop_outdated_pins; pinned_downgrades") == ["a 10"]
+
+
+@pytest.mark.parametrize(("version", "programs"), [("2", ["dpkg", "apt-get"]), ("3", ["apt-get"])])
+def test_a_torn_package_is_unpacked_first_only_if_it_has_the_wanted_version(
+    system: System, order: str, version: str, programs: list[str]
+) -> None:
+    system.install("app", version, state="install reinstreq half-installed")
+    lines = system.run(f"downgrades=,{order}; plan_downgrade; install_way_back")
+    assert [line.split()[0] for line in lines] == programs
+
+
+@pytest.mark.parametrize(("dry_run", "calls"), [("false", ["dpkg --set-selections"]), ("true", [])])
+def test_only_a_real_downgrade_empties_the_journal_of_dpkg(
+    system: System, order: str, dry_run: str, calls: list[str]
+) -> None:
+    assert plan(system, order, f"dry_run={dry_run}; mkdir dpkg/updates; : >dpkg/updates/0001") == [*calls, "app_2.deb"]

@@ -133,3 +133,14 @@ def test_a_patch_needs_room_on_the_storage_for_all_that_it_unpacks(system: Syste
     state = f"mkdir run; echo $((256 * 1024 + {kib})) >run/nanny-ops-storage-free"
     state += "; printf '%s\\t2\\t3\\n' a b >plan; printf 'a\\t1000\\nb\\t2000\\n' >unpacked"
     assert system.run(f"{state}; (check_room plan >&2); echo $?") == [code]
+
+
+def test_the_budget_is_a_tenth_of_the_room_after_the_patch_less_what_is_saved_already(system: System) -> None:
+    state = "free=1000000; du() { echo 50000; }; room_needed() { echo 100000 200000 0 0 0 0 0; }"
+    assert system.run(f"{state}; read_budgets /dev/null; echo $guest_budget") == [str(750_000 // 10 - 50_000)]
+
+
+def test_a_dry_run_leaves_the_folder_in_which_a_patch_may_be_packing(system: System) -> None:
+    (system.saved / ".new").mkdir(parents=True)
+    loop = "for dry_run in true false; do expire_saved; echo $dry_run $(ls -A $saved_packages); done"
+    assert system.run(loop) == ["true .new", "false"]

@@ -9,7 +9,8 @@ import pytest
 
 from nanny_ops.control.advisories import fixes
 from nanny_ops.control.agents.store import agent_store, policy_store
-from nanny_ops.control.downgrades import plan, symptoms
+from nanny_ops.control.downgrades import plan as downgrade_plan
+from nanny_ops.control.downgrades import symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
@@ -51,6 +52,8 @@ class Guest:
         )
         self.symptoms = {"cart": "/cart fails."}
         self.holds: list[str] = []
+        #: Those that each draft of an order gets.
+        self.warnings: list[str] = []
         self.installed: SimpleNamespace | None = None
         monkeypatch.setattr(agent_store, "get", lambda *_: self.agent)
         monkeypatch.setattr(policy_store, "get_last", lambda *_: None)
@@ -66,14 +69,16 @@ class Guest:
         self.machine = replace(self.machine, **fields)
 
     def install(self, manager: str = "apt", **versions: str) -> None:
-        self.installed = SimpleNamespace(manager=manager, packages=[InstalledPackage(*one) for one in versions.items()])
+        self.installed = SimpleNamespace(
+            manager=manager, packages=[InstalledPackage(name, own, "all", name, own) for name, own in versions.items()]
+        )
 
     def damage(self) -> None:
         self.status.body[failure_history.KEY] = {"damage": {"order_id": "newer", "text": "It is down."}}
 
-    def prepare(self, *packages: str, **fields: Any) -> plan.Prepared:
+    def prepare(self, *packages: str, **fields: Any) -> downgrade_plan.Prepared:
         request = DowngradeRequest(agent_id="pve1", vmid=100, packages=list(packages), **fields)
-        return plan.prepare(None, self.machine, request, Settings.model_construct(), NOW)
+        return downgrade_plan.prepare(None, self.machine, request, Settings.model_construct(), NOW)
 
     def add_downgrade(self, progress: Progress, status: str = "running", **spec: Any) -> StoredOrder:
         usual = {"agent_id": "pve1", "vmid": 100, "name": "shop", "place": PLACE, "options": PatchOptions()}
@@ -82,4 +87,4 @@ class Guest:
 
     def _draft(self, _tx: None, person: Any, _kind: str, _agent: Any, request: PatchRequest, _now: Any) -> StoredOrder:
         assert not person.is_admin
-        return self.orders.add("draft", request=request)
+        return self.orders.add("draft", request=msgspec.to_builtins(request) | {"warnings": self.warnings})

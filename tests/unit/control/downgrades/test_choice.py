@@ -207,6 +207,7 @@ def test_a_step_names_its_patches_expires_soon_and_discards_no_data_in_a_search(
     request = guest.orders.by_id["draft"].request
     assert (request["expires_at"], request["ignore_exclusion"]) == (stamp(NOW + timedelta(hours=1)), False)
     assert patch_downgrade.is_downgrade(order)
+    assert not patch_downgrade.is_downgrade(guest.orders.add("patch"))
     assert not patch_downgrade.is_downgrade(replace(order, kind="reboot"))
 
 
@@ -256,3 +257,10 @@ def test_a_reported_policy_refuses_the_host_only_while_it_is_recent(node: Node) 
             policies.require_downgrades(tx, agent, None, last)
 
     node.write(ask)
+
+
+def test_a_plan_drafts_an_order_and_shows_its_warnings_only_if_there_is_work(guest: Guest) -> None:
+    guest.symptoms, guest.warnings = {}, ["Its partner is down."]
+    guest.install(app="2")
+    assert (guest.prepare("app=3").spec.warnings, guest.orders.by_id) == ([], {})
+    assert "Its partner is down." in guest.prepare("app").spec.warnings

@@ -37,6 +37,8 @@ def _writes(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(repair_check, "with_probes", lambda _tx, _own, spec, _agent: spec)
     monkeypatch.setattr(repair_check, "record", lambda *_: False)
     monkeypatch.setattr(recent_updates, "remember_try", lambda *_: None)
+    monkeypatch.setattr(lifecycle, "log_audit", lambda *_: None)
+    monkeypatch.setattr(wakeup_store, "add", lambda *_: None)
     monkeypatch.setattr(parent, "emit", lambda *_, **__: None)
 
 
@@ -177,10 +179,17 @@ def test_damage_ends_a_search_unless_it_is_the_symptom(guest: Guest, symptom: st
     assert follow(guest, "reinstall", ended("ok"), on_trial=[APP], waiting=["tls"], symptoms=[symptom])[0] == following
 
 
-def test_a_downgrade_can_be_cancelled_before_its_first_step_but_not_after_its_end(
-    guest: Guest, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(lifecycle, "log_audit", lambda *_: None)
-    monkeypatch.setattr(wakeup_store, "add", lambda *_: None)
+def test_a_downgrade_can_be_cancelled_before_its_first_step_but_not_after_its_end(guest: Guest) -> None:
     assert KIND.stop(None, guest.add_downgrade(Progress()), NOW).result_as(Progress).is_cancelled
     assert KIND.stop(None, guest.add_downgrade(Progress(), "completed"), NOW) is None
+
+
+@pytest.mark.parametrize(("status", "steps"), [("pending", ["last"]), ("delivered", ["last"]), ("running", [])])
+def test_a_cancelled_downgrade_withdraws_its_last_step_unless_dpkg_may_be_at_work(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, status: str, steps: list[str]
+) -> None:
+    cancelled = []
+    monkeypatch.setattr(lifecycle, "cancel", lambda _tx, step, *_: cancelled.append(step.id))
+    guest.orders.add("last", status=status)
+    KIND.stop(None, guest.add_downgrade(Progress(orders=["first", "last"], step="downgrade")), NOW)
+    assert cancelled == steps

@@ -11,7 +11,7 @@ import pytest
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching.store import patch_store
-from nanny_ops.control.rollouts import ring
+from nanny_ops.control.rollouts import ring as rollout_ring
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Progress, Target
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
@@ -52,7 +52,7 @@ class Orders:
 
     def run(self, **terms: Any) -> Run:
         """Return a running rollout with one ring, which goes on after failures."""
-        progress = Progress("rollout", TEAM, "night", "", "", "running", rings=[ring.to_progress(Ring(), 2)])
+        progress = Progress("rollout", TEAM, "night", "", "", "running", rings=[rollout_ring.to_progress(Ring(), 2)])
         order = self.add("rollout", kind="rollout", status="running")
         return Run(None, order, progress, request(**{"after_failure": "continue"} | terms), self.now)
 

@@ -71,7 +71,6 @@ def test_only_an_unattended_run_that_goes_on_waits_for_room_on_a_storage(
         ("reboot", "rolled_back", StepEnd.ROLLED_BACK, StepEnd.ROLLED_BACK),
         ("patch", "refused", StepEnd.AGENT_RESTRICTED, StepEnd.AGENT_RESTRICTED),
         ("reboot", "refused", StepEnd.AGENT_RESTRICTED, StepEnd.FAILED),
-        ("probe", "cancelled", StepEnd.CANCELLED, StepEnd.CANCELLED),
         ("patch", "expired", StepEnd.NOT_FETCHED, StepEnd.OUT_OF_TIME),
     ],
 )
@@ -82,3 +81,22 @@ def test_a_ring_that_accepts_rollbacks_passes_only_a_checked_one_of_the_patch(
     run = orders.run()
     run.ring.accept = ["rolled_back"]
     assert target_end.of(run, target(step=step), orders.add("p0", outcome=outcome, asked_at=orders.now)).end is end
+
+
+@pytest.mark.parametrize(
+    ("kind", "own", "outcome", "ending"),
+    [
+        ("patch", StepEnd.NOT_FETCHED, "expired", (StepEnd.NOT_FETCHED, "expired")),
+        ("patch", StepEnd.DONE, "ok", (StepEnd.UNHEALTHY, "unhealthy")),
+        ("patch", StepEnd.CANCELLED, "cancelled", (StepEnd.CANCELLED, "cancelled")),
+        ("reboot", StepEnd.AGENT_SILENT, "ok", (StepEnd.AGENT_SILENT, "no_guest_agent")),
+        ("rollback", StepEnd.FAILED, "refused", (StepEnd.FAILED, "unhealthy")),
+    ],
+)
+def test_a_broken_guest_is_called_unhealthy_only_by_a_finished_check_or_a_refused_rollback(
+    orders: Orders, monkeypatch: pytest.MonkeyPatch, kind: str, own: StepEnd, outcome: str, ending: tuple[StepEnd, str]
+) -> None:
+    monkeypatch.setattr(patch_verdict, "end_of", lambda *_: own)
+    order = orders.add("last", {"watch": {"result": "broken"}}, kind=kind, outcome=outcome)
+    found = target_end.of(orders.run(), target(step="probe"), order)
+    assert (found.end, found.outcome) == ending

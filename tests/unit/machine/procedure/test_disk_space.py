@@ -124,3 +124,11 @@ def test_saved_packages_count_as_free_only_on_their_own_file_system(tmp_path: Pa
     (tmp_path / "other").mkdir()
     with pytest.raises(StepFailed, match="/usr has 100 MiB left"):
         look(tmp_path / "other", blocks=var + usr, remount=saved)
+
+
+@pytest.mark.parametrize(("kib", "place"), [("many", "/"), ("1", "/saved")])
+def test_saved_packages_of_unknown_size_or_on_their_own_full_disk_stop_no_patch(
+    tmp_path: Path, kib: str, place: str
+) -> None:
+    saved = f"== saved\n{kib}\t{disk_space.SAVED_PACKAGES}\n{BLOCKS.splitlines()[0]}\n/dev/s 999 9 0 100% {place}\n"
+    assert look(tmp_path, remount=saved) == "5487 MiB are free on /."

@@ -358,3 +358,12 @@ def test_a_storage_without_figures_gets_those_that_the_cluster_has_for_it_on_thi
 def test_only_a_reserved_disk_of_a_vm_needs_no_room_on_zfs(sparse: int, kind: str, needed: int) -> None:
     setup = StorageSetup.of({"storage": "tank", "type": "zfspool", "sparse": sparse})
     assert setup.room_for_patch(kind, 500 * GIB, is_written=True, has_snapshot=False) == needed
+
+
+@pytest.mark.parametrize("is_allowed", [True, False])
+def test_a_guest_with_a_bind_mount_needs_room_for_a_snapshot_only_if_that_may_skip_it(
+    tmp_path: Path, is_allowed: bool
+) -> None:
+    node = GuestNode(can_snapshot=False, conf=GuestNode().conf | {"mp0": "/tank/media,mp=/media"})
+    context = Play(tmp_path, Plan(protect="prefer-snapshot", bind_snapshots=is_allowed), node).context()
+    assert storage_room.will_get_snapshot(context, context.pve) is is_allowed

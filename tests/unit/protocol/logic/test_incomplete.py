@@ -9,7 +9,7 @@ from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.logic import incomplete
 from nanny_ops.protocol.logic.judge import OrderFacts
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.patch_report import Interrupted, PatchReport, ProbeResult, RemainingPackage, Watch
+from nanny_ops.protocol.patch_report import Caution, Interrupted, PatchReport, ProbeResult, RemainingPackage, Watch
 
 pytestmark = pytest.mark.safeguard
 PASSES, FAILS = ProbeResult(name="services", healthy=True), ProbeResult(name="tcp 80", healthy=False)
@@ -30,6 +30,9 @@ HARMLESS = {
     "a failed script on a healthy guest": patch("script_failed"),
     "a full disk": patch("disk_full"),
     "a probe that failed before too": patch("script_failed", probes=[replace(FAILS, stage="before"), FAILS, PASSES]),
+    "an unsafe next boot": patch(
+        "partial", reboot_required=True, cautions=[Caution(code="next_boot", text="No loader.")]
+    ),
     "older damage": patch("quarantined", interrupted=HALF),
     "a failed hook before any change": patch("hook_failed", "failed_unchanged"),
     "one image is not pulled": patch("ok", "done", images=IMAGES),

@@ -40,7 +40,10 @@ class _Scripts:
 
 
 class AptGuest:
-    """It has the package ``app`` in version 1, and works with 1 and 2. A package ``tls-lib`` has the source ``tls``."""
+    """It has the package ``app`` in version 1, and works with 1 and 2.
+
+    A package ``tls-lib`` has the source ``tls``, and a patch removes one such as ``tls-old``.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.play, self.node_dir, self.pmxcfs = Play(directory), directory, directory / "pve"
@@ -116,10 +119,11 @@ class AptGuest:
 
     def _install(self, options: Sequence[str], version: str) -> RunResult:
         steps = [(name, old, version) for name, old in self.versions.items() if version not in ("", old)]
+        steps = [(name, old, "" if name.endswith("-old") else new) for name, old, new in steps]
         for option in options:
             if option.startswith("--downgrade="):
                 _, name, old, new, checksum = option.split("=")
-                assert checksum == f"{name}{new}"
+                assert checksum == (new and f"{name}{new}")
                 steps.append((name, old, new))
         changes = [{"name": name, "old_version": old, "version": new} for name, old, new in steps]
         notes = [{"kind": "reboot", "required": False}]
@@ -142,4 +146,4 @@ class AptGuest:
         if self.why_not_saved or (name, old) in self.unsavable:
             return note | {"kind": "not_saved", "why": self.why_not_saved}
         self.files.add((name, old))
-        return note | {"kind": "saved", "sha256": f"{name}{old}"}
+        return note | {"kind": "saved", "sha256": old and f"{name}{old}"}

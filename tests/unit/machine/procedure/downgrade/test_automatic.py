@@ -1,22 +1,26 @@
 """A job downgrades by itself only where nothing else is left."""
 
+import errno
 from typing import Any
 
 import pytest
 
+from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.packages.note import Notes
 from nanny_ops.machine.procedure import rollback
 from nanny_ops.machine.procedure.applications import update
 from nanny_ops.machine.procedure.downgrade import automatic, reporting
-from nanny_ops.machine.procedure.health import baseline
+from nanny_ops.machine.procedure.health import baseline, look
 from nanny_ops.machine.procedure.health import result as health_result
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import RunResult
+from nanny_ops.protocol.logic import way_back
+from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import RemainingPackage, SavedEvidence, ServiceChange, Suspect, Watch
-from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest
-from tests.unit.machine.procedure.stage import UNIT, hook
+from tests.unit.machine.procedure.downgrade.apt_guest import FAILED, REFUSED, AptGuest, output
+from tests.unit.machine.procedure.stage import UNIT, ended, hook
 
 pytestmark = pytest.mark.safeguard
 NIGHT = {"probes": [UNIT], "auto_downgrade": True}
@@ -25,9 +29,10 @@ NIGHT = {"probes": [UNIT], "auto_downgrade": True}
 def test_a_broken_guest_without_a_snapshot_is_downgraded_and_checked_again(guest: AptGuest) -> None:
     result = guest.patch("3", **NIGHT)
     assert (result.outcome, result.end) == ("ok", "downgraded")
+    assert "The script:" not in result.reason
     assert guest.version == "1"
     assert [(one.version, one.why) for one in guest.report.suspects] == [("3", "downgraded")]
-    assert [probe.healthy for probe in guest.report.probes if probe.stage == "after"] == [True]
+    assert [(probe.stage, probe.healthy) for probe in guest.report.probes] == [("before", True), ("after", True)]
 
 
 @pytest.mark.parametrize(
@@ -92,6 +97,7 @@ def test_a_package_on_which_dpkg_has_failed_is_downgraded_and_the_patch_stays_fa
     guest.has_failing_postinst = True
     result = guest.patch("3", **NIGHT)
     assert (result.outcome, result.end, guest.version) == ("script_failed", "installation_repaired", "1")
+    assert "The script: dpkg failed." in result.reason
 
 
 @pytest.fixture
@@ -245,3 +251,63 @@ def test_a_guest_is_not_downgraded_if_one_of_its_images_has_failed_too(
     monkeypatch.setattr(update, "failure", lambda _: (Outcome.UNHEALTHY, "It exits.") if has_failed else None)
     guest.patch("3", **NIGHT)
     assert guest.version == version
+
+
+def test_a_replacement_goes_back_and_forth_as_a_whole_but_only_its_upgrade_is_held(two: AptGuest) -> None:
+    two.versions.update({"tls-old": "1", "app-new": ""})
+    two.patch("3", **NIGHT)
+    assert two.versions == {"app": "1", "app-new": "", "tls": "3", "tls-lib": "3", "tls-old": ""}
+    assert [one.name for one in two.report.left] == [one.name for one in two.report.suspects] == ["app"]
+
+
+@pytest.mark.parametrize(
+    ("outcome", "changes", "counts"),
+    [
+        (Outcome.OK, [], True),
+        (Outcome.SCRIPT_FAILED, [{"name": "app", "version": "1"}], True),
+        (Outcome.SCRIPT_FAILED, [], False),
+    ],
+)
+def test_the_state_of_the_patch_is_reported_only_if_the_downgrade_has_failed_without_a_change(
+    guest: AptGuest, outcome: Outcome, changes: list[Any], counts: bool
+) -> None:
+    guest.results[2] = RunResult(outcome, "", ended(0, output([], changes)))
+    guest.patch("3", **NIGHT)
+    assert automatic.amended(guest.workflow().context, Notes(services=["web"])).services == ([] if counts else ["web"])
+
+
+def test_the_ends_of_the_logs_are_read_without_starting_anything(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked, queries = [], look.queries
+    monkeypatch.setattr(look, "queries", lambda before, **how: asked.append(how) or queries(before, **how))
+    guest.facts["profile_before"] = ["end a"]
+    guest.patch("3", **NIGHT)
+    assert asked == [{"read_only": True}]
+
+
+def test_a_guest_is_not_downgraded_if_the_journal_cannot_record_it(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def refuse(*_: Any, **__: Any) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    guest.patch("3", probes=[UNIT])
+    context = guest.workflow().context
+    for method in ("begin", "note"):
+        monkeypatch.setattr(context.journal, method, refuse)
+    assert (automatic.mends(context, (guest.play.job_dir / "stdout").read_bytes()), guest.version) == (False, "3")
+
+
+def test_the_suspects_stay_if_no_downgrade_was_possible(two: AptGuest) -> None:
+    two.why_not_saved = "no_room"
+    two.patch("3")
+    context = two.workflow().context
+    assert not automatic.mends(context, (two.play.job_dir / "stdout").read_bytes())
+    assert context.journal.facts.suspects == two.facts["suspects"]
+
+
+def test_changed_data_outside_the_snapshot_leaves_only_the_downgrade() -> None:
+    terms = Plan(auto_downgrade=True, save_packages=True)
+    assert way_back.of(terms, has_snapshot=True) == [Way.ROLLBACK, Way.DOWNGRADE]
+    assert way_back.of(terms, has_snapshot=True, has_outside_changes=True) == [Way.DOWNGRADE]

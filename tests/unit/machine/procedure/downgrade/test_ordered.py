@@ -226,3 +226,11 @@ def test_an_older_version_is_not_listed_as_an_upgrade_or_a_fix(guest: AptGuest) 
     ]
     listed = reporting.packages(guest.workflow().context, changes)
     assert [(one.action, one.security) for one in listed] == [("downgrade", None), ("remove", None)]
+
+
+def test_a_host_gets_its_record_with_its_first_update(guest: AptGuest, tmp_path: Path) -> None:
+    guest.play.host, guest.play.api = True, False
+    guest.patch("1")
+    assert not (tmp_path / FOLDER).exists()
+    assert guest.patch("2").reason.startswith("1 package.")
+    assert [path.name for path in (tmp_path / FOLDER).iterdir()] == ["host"]

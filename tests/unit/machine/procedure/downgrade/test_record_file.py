@@ -5,9 +5,11 @@ import os
 import threading
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.downgrade import record_file
 from nanny_ops.machine.system import atomic_file
 from tests.unit.machine.procedure.downgrade.apt_guest import AptGuest
@@ -103,3 +105,18 @@ def test_each_guest_of_a_cluster_has_its_own_copy_and_a_host_has_none(guest: Apt
         assert record_file.shared_path(guest.workflow().context) == path
     (guest.pmxcfs / ".members").write_text("{}")
     assert record_file.shared_path(guest.workflow().context) is None
+
+
+def test_a_copy_that_just_fills_the_limit_of_all_stays(shared: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(record_file, "MAX_ALL_SHARED", 6)
+    for name in ("101", "102", "103"):
+        record_file.write_shared(shared / name, b"abc")
+    assert sorted(path.name for path in shared.iterdir()) == ["101", "102"]
+
+
+def test_the_mount_point_in_the_settings_of_jobs_comes_first(
+    guest: AptGuest, shared: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings, guest.pmxcfs = SimpleNamespace(pmxcfs=guest.pmxcfs), tmp_path / "usual"
+    monkeypatch.setattr(access, "read", lambda _: settings)
+    assert record_file.shared_path(guest.workflow().context) == shared / "101"

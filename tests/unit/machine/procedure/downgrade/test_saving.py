@@ -87,6 +87,7 @@ def test_the_notes_of_a_job_that_does_not_save_leave_the_record_as_it_is(guest: 
         pytest.param(output([STATE, CHANGE | {"kind": "left"}]), {}, [], id="left out"),
         pytest.param(output([STATE], [CHANGE]), {"dry_run": True}, [], id="pending again"),
         pytest.param(output([STATE], [CHANGE]), {}, ["gone"], id="installed again"),
+        pytest.param(output([{"kind": "inventory"}]), {}, ["gone"], id="only an inventory"),
         pytest.param(output(), {}, None, id="no state"),
         pytest.param(output([FILE]), {"script": b"#!/bin/sh\n"}, None, id="another script"),
     ],
