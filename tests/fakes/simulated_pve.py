@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.commands import pvecm
 from nanny_ops.lab.pve import routes
 from nanny_ops.lab.pve.api import Api
@@ -15,6 +16,7 @@ from nanny_ops.lab.pve.endpoint.snapshot import without_binds
 from nanny_ops.lab.pve.ha_manager import ROUND, Manager
 from nanny_ops.lab.pve.server import Request
 from nanny_ops.lab.pve.state.availability import HaResource
+from nanny_ops.lab.pve.state.ceph import OFFLINE, CephNow
 from nanny_ops.lab.pve.state.cluster import Cluster
 from nanny_ops.lab.pve.state.draft import draft
 from nanny_ops.lab.pve.state.guest import Figures, Guest, Kind
@@ -55,6 +57,8 @@ class SimulatedPve:
         self.before_request: Callable[[str, str], None] = lambda _method, _path: None
         #: What a task has left going on, and the time at which it happens.
         self._late: list[tuple[float, Callable[[], None]]] = []
+        #: The nodes during whose reboot data of Ceph was offline.
+        self.outages: list[str] = []
         self._in_task = self._deferred = False
 
     def add(self, vmid: int, kind: Kind = "lxc", node: str = "pve1", *, ha: bool = False, **settings: Any) -> Guest:
@@ -91,11 +95,19 @@ class SimulatedPve:
         tasks = sorted((task for node in NODES for task in self.tasks.of(node)), key=lambda task: task.pid)
         return [(task.kind, int(task.vmid), task.exitstatus) for task in tasks if task.kind in kinds]
 
+    def ceph(self) -> CephNow:
+        assert self.state.ceph is not None
+        return CephNow(self.state.ceph, self.state.nodes, self.time)
+
     def reboot(self, node: str) -> None:
         for guest in self.state.list_guests(node=node):
             self.state.power.stop(guest)
         self.state.ha_draining.discard(node)
+        self.state.set_online(node, online=False)
+        if self.state.ceph and (self.ceph().groups()[OFFLINE] or not self.ceph().has_quorum()):
+            self.outages.append(node)
         self.time += 120
+        self.state.set_online(node, online=True)
         Direct(self, node, ADMIN).post(f"nodes/{node}/startall")
 
     def rounds(self, count: int = 1) -> None:
@@ -215,6 +227,9 @@ class _Access(ClusterAccess):
                 self.pve.state.ha_maintenance.add(node)
             case ("ha-manager", "crm-command", "node-maintenance", "disable", node):
                 self.pve.state.ha_maintenance.discard(node)
+            case ("ceph", "osd", "ok-to-stop", *numbers):
+                if refusal := self.pve.ceph().why_not_stop([f"osd.{number}" for number in numbers]):
+                    raise ProxmoxError(f"'{' '.join(argv)}' failed: Error EBUSY: {refusal}")
             case _:
                 raise AssertionError(argv)
         return ""

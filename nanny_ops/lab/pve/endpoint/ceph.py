@@ -1,18 +1,13 @@
-"""Endpoints for Ceph. Only an installation without it was recorded; its state follows the schema.
-
-The nodes share monitors and OSDs in turn, and each pool keeps its replicas on different nodes.
-"""
+"""Endpoints for Ceph, as Proxmox VE 9.2 has answered with Ceph 18.2; ``blocks-restart`` follows the source of 9.3."""
 
 import re
-from dataclasses import replace
-from itertools import cycle
 from typing import Any
 
 from nanny_ops.lab.pve.api import Api, Route, Row
 from nanny_ops.lab.pve.call import Call
 from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.release import has_additions_of_9_3
-from nanny_ops.lab.pve.state.cluster import Ceph
+from nanny_ops.lab.pve.state.ceph import CLEAN, OFFLINE, Ceph, CephNow
 
 #: The checks and flags with which Proxmox VE 9.3 restarts daemons.
 _BENIGN = re.compile(
@@ -26,23 +21,28 @@ _BENIGN_FLAGS = frozenset({"noautoscale", "nodeep-scrub", "noout", "noscrub", "n
 
 def status(api: Api, _call: Call) -> Any:
     """Return Ceph's status. Raises Refusal where there is none."""
-    ceph = _installed(api)
-    if ceph.flags:
-        checks = {**ceph.checks, "OSDMAP_FLAGS": f"{','.join(sorted(ceph.flags))} flag(s) set"}
-        ceph = replace(ceph, checks=checks, health=ceph.health.replace("HEALTH_OK", "HEALTH_WARN"))
-    monitors = list(_monitors(api))
+    now = _look(api)
+    ceph, managers = now.ceph, _names(now.running("mgr"))
+    # The manager counts the groups; without one, their last state stays.
+    groups = now.groups() if managers else {CLEAN: ceph.placement_groups}
+    unclean = sum(count for state, count in groups.items() if state != CLEAN)
+    checks = _checks(ceph, _faults(now, unclean, groups.get(OFFLINE, 0)), api.cluster.release)
+    health = "HEALTH_WARN" if ceph.health == "HEALTH_OK" and checks.keys() - ceph.muted else ceph.health
+    monitors = [{"name": name, "rank": rank} for rank, name in enumerate(_names(now.daemons("mon")))]
     return {
         "fsid": ceph.fsid,
-        "health": {"status": ceph.health, "checks": _checks(ceph, api.cluster.release), "mutes": []},
-        "quorum_names": monitors,
-        "monmap": {"fsid": ceph.fsid, "mons": [{"name": name, "rank": n} for n, name in enumerate(monitors)]},
-        "osdmap": {"num_osds": ceph.osds, "num_up_osds": ceph.osds_up, "num_in_osds": ceph.osds_in},
+        "health": {"status": health, "checks": checks, "mutes": [{"code": code} for code in sorted(ceph.muted)]},
+        "quorum_names": _names(now.running("mon")),
+        "monmap": {"fsid": ceph.fsid, "mons": monitors},
+        "mgrmap": {"available": bool(managers), "active_name": managers[0] if managers else ""},
+        "osdmap": {"num_osds": ceph.osds, "num_up_osds": len(now.running("osd")), "num_in_osds": len(now.osds_in)},
         "pgmap": {
             "num_pgs": ceph.placement_groups,
-            "pgs_by_state": [{"state_name": "active+clean", "count": ceph.placement_groups}],
+            "pgs_by_state": [{"state_name": state, "count": count} for state, count in groups.items()],
             "bytes_total": ceph.total,
             "bytes_used": ceph.used,
             "bytes_avail": ceph.total - ceph.used,
+            **({"degraded_objects": unclean} if unclean else {}),
         },
     }
 
@@ -69,34 +69,45 @@ def pools(api: Api, _call: Call) -> Any:
 
 def metadata(api: Api, _call: Call) -> Any:
     """Return the daemons with their hosts. Raises Refusal."""
-    monitors = {f"{name}@{node}": {"name": name, "hostname": node} for name, node in _monitors(api).items()}
-    osds = [{"id": int(name), "hostname": node} for name, node in _osds(api).items()]
-    return {"node": {}, "mon": monitors, "mgr": {}, "mds": {}, "osd": osds}
+    found: Row = {"node": {}, "mon": {}, "mgr": {}, "mds": {}, "osd": []}
+    for daemon, node in _look(api).hosts.items():
+        service, _, name = daemon.partition(".")
+        if service == "osd":
+            found[service].append({"id": int(name), "hostname": node})
+        else:
+            found[service][f"{name}@{node}"] = {"name": name, "hostname": node}
+    return found
 
 
 def safety(api: Api, call: Call) -> Any:
     """Return whether one daemon may be stopped. Raises Refusal."""
-    ceph, service, name = _installed(api), call.text("service"), call.text("id")
+    now, service, name = _look(api), call.text("service"), call.text("id")
     if call.text("action") != "stop":
         raise Refusal(501, "the lab only answers for the action 'stop'")
-    unsafe = ""
-    if service == "mon" and 2 * len(_monitors(api).keys() - {name}) <= len(_monitors(api)):
-        unsafe = "not enough monitors would be available"
-    elif service == "osd" and name in _osds(api):
-        down = ceph.osds_in - ceph.osds_up
-        if any(size - down - 1 < least for size, least in ceph.pools.values()):
-            unsafe = f"unsafe to stop osd(s) at this time ({ceph.placement_groups} PGs are or would become offline)"
-    return {"safe": 0, "status": unsafe} if unsafe else {"safe": 1}
+    stopped = [f"{service}.{name}"]
+    others = ",".join(_names(now.running(service, stopped)))
+    if service == "mon" and now.has_quorum(stopped):
+        return {"safe": True, "status": f"quorum should be preserved ({others}) after stopping [{name}]"}
+    if service == "mon":
+        text = f"not enough monitors would be available ({others}) after stopping mons [{name}]"
+        return {"safe": False, "status": text}
+    if service == "mds":  # no refusal was recorded
+        return {"safe": True, "status": f"should be safe to stop [{name}]"} if others else {"safe": False}
+    if not now.running("mgr"):
+        raise Refusal(500, "got timeout")
+    refusal = now.why_not_stop(stopped)
+    return {"safe": False, "status": refusal} if refusal else {"safe": True}
 
 
-def _monitors(api: Api) -> dict[str, str]:
-    """Return the node of each monitor."""
-    return dict(zip(_installed(api).monitors or api.cluster.nodes, cycle(api.cluster.nodes)))
+def _names(daemons: list[str]) -> list[str]:
+    return [daemon.partition(".")[2] for daemon in daemons]
 
 
-def _osds(api: Api) -> dict[str, str]:
-    """Return the node of each OSD."""
-    return dict(zip(map(str, range(_installed(api).osds)), cycle(api.cluster.nodes)))
+def _look(api: Api) -> CephNow:
+    now = CephNow(_installed(api), api.cluster.nodes, api.clock())
+    if not now.has_quorum():
+        raise Refusal(500, "got timeout")
+    return now
 
 
 def _installed(api: Api) -> Ceph:
@@ -105,11 +116,38 @@ def _installed(api: Api) -> Ceph:
     return api.cluster.ceph
 
 
-def _checks(ceph: Ceph, release: str) -> Row:
-    checks: Row = {
-        name: {"severity": ceph.health, "summary": {"message": text, "count": 1}, "detail": []}
-        for name, text in ceph.checks.items()
-    }
+def _faults(now: CephNow, unclean: int, offline: int) -> dict[str, list[str]]:
+    """Return the summary and the details of each check that follows from the state."""
+    found, monitors = {}, now.daemons("mon")
+    if not now.running("mgr"):
+        found["MGR_DOWN"] = ["no active mgr"]
+    if down := [f"{mon} (rank {rank}) is down (out of quorum)" for rank, mon in enumerate(monitors) if mon in now.down]:
+        quorum = ",".join(_names(now.running("mon")))
+        found["MON_DOWN"] = [f"{len(down)}/{len(monitors)} mons down, quorum {quorum}", *down]
+    if now.ceph.flags:
+        found["OSDMAP_FLAGS"] = [f"{','.join(sorted(now.ceph.flags))} flag(s) set"]
+    if down := [f"{osd} (root=default,host={now.hosts[osd]}) is down" for osd in now.osds_in if osd in now.down]:
+        found["OSD_DOWN"] = [f"{len(down)} osds down", *down]
+    hosts = {now.hosts[osd] for osd in now.osds_in} - {now.hosts[osd] for osd in now.running("osd")}
+    if sizes := {host: len(now.daemons("osd", host)) for host in sorted(hosts)}:
+        down = [f"host {host} (root=default) ({size} osds) is down" for host, size in sizes.items()]
+        found["OSD_HOST_DOWN"] = [f"{len(down)} host ({sum(sizes.values())} osds) down", *down]
+    if offline:
+        found["PG_AVAILABILITY"] = [f"Reduced data availability: {offline} pgs inactive"]
+    if unclean:
+        found["PG_DEGRADED"] = [f"Degraded data redundancy: {unclean} pgs degraded"]
+    return found
+
+
+def _checks(ceph: Ceph, faults: dict[str, list[str]], release: str) -> Row:
+    checks: Row = {}
+    for name, (summary, *details) in ({name: [text] for name, text in ceph.checks.items()} | faults).items():
+        checks[name] = {
+            "severity": "HEALTH_WARN" if name in faults else ceph.health,
+            "summary": {"message": summary, "count": len(details) or 1},
+            "detail": [{"message": line} for line in details],
+            "muted": name in ceph.muted,
+        }
     if has_additions_of_9_3(release):
         for name, check in checks.items():
             check["blocks-restart"] = {kind: int(_blocks(ceph, name, kind)) for kind in ("osd", "mon", "mgr", "mds")}
@@ -119,6 +157,8 @@ def _checks(ceph: Ceph, release: str) -> Row:
 def _blocks(ceph: Ceph, check: str, daemon: str) -> bool:
     if check == "OSDMAP_FLAGS":
         return daemon == "osd" and not ceph.flags <= _BENIGN_FLAGS
+    if check in ceph.muted:
+        return False
     if check == "MGR_DOWN":
         return daemon == "osd"
     return not _BENIGN.fullmatch(check)

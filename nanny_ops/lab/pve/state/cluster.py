@@ -9,29 +9,11 @@ from nanny_ops.lab.pve.refusal import Refusal
 from nanny_ops.lab.pve.release import has_additions_of_9_3
 from nanny_ops.lab.pve.state import identity
 from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
+from nanny_ops.lab.pve.state.ceph import Ceph as Ceph
 from nanny_ops.lab.pve.state.guest import CONF_DIRECTORY, WORD, Guest, Kind, Power, Records
 from nanny_ops.lab.pve.state.job import BackupJob, Replication
 from nanny_ops.lab.pve.state.node import Node
 from nanny_ops.lab.pve.state.storage import Storage, local
-
-
-@dataclass(frozen=True)
-class Ceph:
-    """One Ceph cluster; sizes in bytes; ``checks`` maps the name of a health check to its sentence."""
-
-    fsid: str = "00000000-0000-4000-8000-0000000000ce"
-    health: str = "HEALTH_OK"
-    checks: dict[str, str] = field(default_factory=dict)
-    osds: int = 3
-    osds_up: int = 3
-    osds_in: int = 3
-    monitors: tuple[str, ...] = ()
-    total: int = 6 << 40
-    used: int = 2 << 40
-    placement_groups: int = 129
-    flags: set[str] = field(default_factory=set)
-    #: ``size`` and ``min_size`` of each pool.
-    pools: dict[str, tuple[int, int]] = field(default_factory=lambda: {"rbd": (3, 2)})
 
 
 @dataclass
@@ -192,6 +174,8 @@ class Cluster:
         with self._lock:
             self.nodes[node].online = online
             self.nodes[node].crashed = False
+            if self.ceph is not None and not online:
+                self.ceph.booting[node] = None
             self.reported_quorate = None
             self.quorate = sum(n.online for n in self.nodes.values()) * 2 > len(self.nodes)
 
