@@ -87,6 +87,7 @@ options:
       - Whether a reboot may kill a container that has not shut down in time.
       - The time limit is O(timeout_seconds) minus 60; without this option the container keeps running. Virtual machines
         are never killed.
+      - It also skips the check of the next boot, and reboots a node that its cluster cannot spare.
     type: bool
     version_added: 0.2.0
   timeout_seconds:

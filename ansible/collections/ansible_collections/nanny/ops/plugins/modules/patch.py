@@ -98,6 +98,8 @@ options:
     description:
       - Whether to reboot the target if the script reports that it needs a reboot. The reboot is confirmed by a new boot
         ID, or in a container by a new start time of its first process.
+      - A node of Proxmox VE is not rebooted if that would take data of Ceph offline, or have HA fence other nodes.
+        Take the nodes of a cluster one at a time, with C(serial), since each is checked alone.
     type: str
     choices: [never, if-required]
     default: never

@@ -79,6 +79,7 @@ class ScriptRun:
         Raises Refused, NoResponse.
         """
         _system, before = self.inspect()
+        _raise_refusal(self._call(target_shell.CAN_BE_SPARED, "/"))
         _raise_refusal(self._call(target_shell.RESTART))
         until = clock() + limit
         while clock() < until:

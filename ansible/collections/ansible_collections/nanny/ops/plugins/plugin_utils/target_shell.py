@@ -99,6 +99,31 @@ CLEAR = """
 printf '%s end\\n' "$1"
 """
 
+#: Arguments: mark, the root folder. Refuses if the reboot of a Proxmox VE node would take data from other nodes or have
+#: them fenced. These are the questions of the agent's check, which is not installed here.
+CAN_BE_SPARED = r"""
+mark=$1 root=$2
+no() { printf '%s refused needed %s\n%s end\n' "$mark" "$(echo "$1" | tr '\n' ' ')" "$mark"; exit 0; }
+nodes=$(grep -c '^[[:space:]]*nodeid:' "$root/etc/corosync/corosync.conf" 2>/dev/null)
+if [ "${nodes:-0}" -gt 1 ] && command -v pvecm >/dev/null; then
+    [ -e "$root/etc/pve/corosync.conf" ] || no "/etc/pve is not mounted, so the use of HA is unknown."
+    if grep -q '^\(vm\|ct\):' "$root/etc/pve/ha/resources.cfg" 2>/dev/null; then
+        timeout 60 pvecm status 2>/dev/null | awk '/^Total votes:/ { total = $3 } /^Quorum:/ { needed = $2 }
+            /\(local\)/ { own = $2 } END { exit !(needed && (total < needed || total - own >= needed)) }' ||
+            no "'pvecm status' shows no quorum without this node, and HA resets a node without quorum."
+    fi
+    for service in mon osd mds; do
+        set --
+        for folder in "$root/var/lib/ceph/$service"/ceph-*; do
+            [ ! -e "$folder/keyring" ] || set -- "$@" "${folder#"$root/var/lib/ceph/$service"/ceph-}"
+        done
+        [ $# = 0 ] || said=$(timeout 60 ceph "$service" ok-to-stop "$@" 2>&1 >/dev/null </dev/null) ||
+            no "'ceph $service ok-to-stop $*' said: ${said:-nothing}"
+    done
+fi
+printf '%s end\n' "$mark"
+"""
+
 #: Arguments: mark. Starts a reboot that does not wait for this connection to end.
 RESTART = """
 mark=$1

@@ -75,11 +75,11 @@ def test_a_target_that_stays_silent_is_given_up():
 
 def test_a_restart_is_another_life_and_not_an_answer():
     done = "{0} end\n".format(MARK)
-    target = Target(life("a-1"), done, life("a-1"), NoResponse("down"), life("a-2"))
+    target = Target(life("a-1"), done, done, life("a-1"), NoResponse("down"), life("a-2"))
     assert target.run().restart(60, iter(range(100)).__next__) is True
     with pytest.raises(Refused):
-        Target(life("a-1"), "{0} refused lacks reboot\n{0} end\n".format(MARK)).run().restart(9, lambda: 0)
-    same = Target(life("a-1"), done, *[life("a-1")] * 20)
+        Target(life("a-1"), done, "{0} refused lacks reboot\n{0} end\n".format(MARK)).run().restart(9, lambda: 0)
+    same = Target(life("a-1"), done, done, *[life("a-1")] * 20)
     assert same.run().restart(10, iter(range(100)).__next__) is False
 
 
@@ -88,9 +88,47 @@ def shell(line, stdin=b""):
     return done.stdout.decode()
 
 
-@pytest.mark.parametrize("program", ["INSPECT", "BEGIN", "COLLECT", "CLEAR", "RESTART"])
+@pytest.mark.parametrize("program", ["INSPECT", "BEGIN", "COLLECT", "CLEAR", "CAN_BE_SPARED", "RESTART"])
 def test_programs_are_posix_sh(program):
     subprocess.run(["/bin/sh", "-n", "-c", getattr(target_shell, program)], check=True, timeout=20)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "votes", "resources", "needed", "refusal"),
+    [
+        (3, 3, "vm: 100", "", ""),
+        (3, 2, "vm: 100", "", "HA resets"),
+        (3, 1, "vm: 100", "", ""),
+        (2, 2, "", "", ""),
+        (2, 2, "ct: 100", "", "HA resets"),
+        (3, 3, "", "osd ok-to-stop 0 1", "EBUSY"),
+        (3, 3, "", "mon ok-to-stop pve1", "EBUSY"),
+        (1, 1, "vm: 100", "osd ok-to-stop 0 1", ""),
+    ],
+)
+def test_a_node_that_its_cluster_needs_is_refused(tmp_path, nodes, votes, resources, needed, refusal):
+    status = "Total votes:      %d\nQuorum:           2\n0x00000001          1 192.0.2.1 (local)" % votes
+    files = {
+        "etc/corosync/corosync.conf": "    nodeid: 1\n" * nodes,
+        "etc/pve/corosync.conf": "",
+        "etc/pve/ha/resources.cfg": resources,
+        "bin/pvecm": "#!/bin/sh\necho '%s'\n" % status,
+        "bin/ceph": '#!/bin/sh\n[ "$*" != "%s" ] || { echo "Error EBUSY: unsafe" >&2; exit 16; }\n' % needed,
+    }
+    files.update(("var/lib/ceph/%s/keyring" % name, "") for name in ("mon/ceph-pve1", "osd/ceph-0", "osd/ceph-1"))
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o700)
+    path = {"PATH": "%s/bin:/usr/bin:/bin" % tmp_path}
+    printed = shell(target_shell.command(target_shell.CAN_BE_SPARED, MARK, tmp_path, environment=path))
+    assert ("refused" in target_shell.parse_reply(printed, MARK)) == bool(refusal)
+    assert refusal in printed
+
+
+def test_a_refused_node_is_not_asked_to_reboot():
+    with pytest.raises(Refused):
+        Target(life("a-1"), "{0} refused needed EBUSY\n{0} end\n".format(MARK)).run().restart(9, lambda: 0)
 
 
 def test_a_shell_tells_which_system_and_which_life_it_is():
