@@ -69,10 +69,18 @@ report_outdated_loaders() {
     [ -d "$root/sys/firmware/efi" ] || return 0
     if uses_boot_tool; then in_each_esp outdated_loader; else in_mounted_esp outdated_loader; fi | sed -n 's/^outdated //p' | notes warning text
 }
+# Name a pin that keeps the newest installed kernel from starting.
+report_pin() {
+    pin=$(pinned_kernels | head -n 1) latest=$(echo "$boot_kernels" | tail -n 1 | cut -d ' ' -f 1)
+    [ -n "$pin" ] && [ -n "$latest" ] && [ "$pin" != "$latest" ] || return 0
+    printf '%s\t\t%s\n' "$pin" "The kernel $latest is installed, but $pin is pinned; 'proxmox-boot-tool kernel unpin' ends that." |
+        cautions kernel_pinned
+}
 # Print a warning for each problem; a dry run tells what they will be after its plan.
 report_next_boot() ( # plan
     read_kernels || exit 0
     if $dry_run; then foreseen_problems "$1"; else boot_problems; fi | unaccepted | sed "s/$tab/$tab$tab/" | cautions next_boot
+    report_pin
     $dry_run || report_unused_modules
     $dry_run || report_outdated_loaders
 )

@@ -80,6 +80,8 @@ REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
 REPLACEMENT_LEFT = "replacement_left"
 #: The code for what the next boot would lack; after a dry run, what it would lack after the patch.
 NEXT_BOOT = "next_boot"
+#: The code for a pin that keeps the newest installed kernel from starting.
+KERNEL_PINNED = "kernel_pinned"
 #: The code for files that were changed on the target, and that an update replaces.
 OVERWRITTEN = "overwritten"
 #: The code for packages whose previous versions are not saved; after a dry run, for those that would not be.
@@ -92,7 +94,7 @@ class Caution:
 
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
-    #: next_boot; not_saved; replacement_left; release_blocked; or old_kernels.
+    #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; or old_kernels.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

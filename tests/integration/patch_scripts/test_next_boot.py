@@ -327,6 +327,12 @@ def test_a_plan_says_that_the_headers_will_not_come(disk: BootDisk) -> None:
     assert reported(disk, "report_next_boot", f"{plan}proxmox-headers-{NEWER}\t\t6.17.2-1\n") == []
 
 
+@pytest.mark.parametrize(("pin", "named"), [("", []), (NEW, []), (OLD, [OLD])])
+def test_a_pin_is_named_only_if_it_keeps_a_newer_kernel_from_starting(disk: BootDisk, pin: str, named: list) -> None:
+    disk.write("etc/kernel/proxmox-boot-pin", f"{pin}\n")
+    assert [caution.subject for caution in reported(disk, "read_kernels; report_pin")] == named
+
+
 def test_old_kernels_are_named_without_those_that_must_stay(disk: BootDisk) -> None:
     disk.kernel(NEWER)
     disk.kernel("6.8.1-1-pve")
