@@ -15,7 +15,10 @@ REASON_CAP = 1000
 NODE_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9-]{0,62}")
 _MACHINE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?(?:\+pve(\d+))?")
 
-DrainAction = Literal["check", "evacuate", "start", "restore"]
+#: ``start`` follows a reboot or a halt: it starts the guests that the reboot has stopped, and clears our ``noout``.
+#: ``reboot-check`` is the dry run of a single reboot, and belongs to no maintenance.
+DrainAction = Literal["check", "evacuate", "start", "restore", "reboot-check"]
+READ_ONLY_ACTIONS = ("check", "reboot-check")
 GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests", "members"]
 #: ``waiting`` and ``unknown`` may pass by themselves; ``failed`` needs attention.
 GateState = Literal["ok", "waiting", "unknown", "failed"]
@@ -47,6 +50,8 @@ class DrainSpec:
     stopped: list[int] = field(default_factory=list)
     parallel: int = 1
     timeout_seconds: int = 600
+    #: For ``check``: no reboot is to come, so Ceph need not be able to spare the node.
+    without_reboot: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -181,11 +186,16 @@ class ClusterReading:
     has_ha: bool | None = None
     #: Settings that an earlier maintenance has changed and not undone; the next restoration of the node undoes them.
     left_over: Names = field(default_factory=list)
+    #: All settings that a restoration would undo, such as ``noout`` or ``onboot:105``; null from agents before 0.8.0.
+    changed_settings: Annotated[list[Name], MaxLen(4 * MAX_GUESTS)] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class DrainResult(OrderResult):
-    """The result of a drain order; the reading of any action but ``check`` only says where the guests are."""
+    """The result of a drain order; only ``check`` has a whole reading.
+
+    That of ``reboot-check`` has only gates, and the others say where the guests are and which settings are changed.
+    """
 
     reading: ClusterReading | None = None
 

@@ -62,8 +62,9 @@ class MaintenanceRequest(MaintenanceOptions):
     #: Nothing starts that is expected to end after this time, in ISO 8601.
     until: Annotated[str, MaxLen(64)] = ""
     team_id: Annotated[str, MaxLen(64)] = ""
-    #: With ``verdict`` it halts at a node that is degraded or unknown after its patch, whatever the outcome.
-    halt_on: HaltOn = "outcome"
+    #: With ``verdict`` it halts at a node that is degraded or unknown after its patch, whatever the outcome. With
+    #: ``outcome`` such a node is rebooted, and the next one follows.
+    halt_on: HaltOn = "verdict"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -120,6 +121,8 @@ class MaintenanceNode:
     orders: dict[str, str] = field(default_factory=dict)
     #: Null until its first step has ended, and in a maintenance of an earlier release.
     verdict: TargetVerdict | None = None
+    #: The settings that its agent has changed and not undone, such as ``noout`` or ``onboot:105``; null if unknown.
+    changed_settings: list[str] | None = None
 
     def reason_beside_gates(self) -> str:
         """Return the reason for a view that shows the gates; empty if it repeats a closed one."""

@@ -28,7 +28,7 @@ class RebootRequest:
     timeout_seconds: Annotated[int, Ge(MIN_TIMEOUT), Le(MAX_TIMEOUT)] = DEFAULT_TIMEOUT
     expires_at: Annotated[str, MaxLen(64)] = ""
     #: Whether a container that does not shut down in time may be killed, and a host or VM is rebooted without the
-    #: check of its next boot. VMs are never killed.
+    #: checks of its next boot and of its cluster. VMs are never killed.
     force: bool = False
 
 
@@ -50,7 +50,7 @@ class RebootRecord:
     error_message: str
     #: ``host``, ``lxc:<vmid>`` or ``qemu:<vmid>``.
     target: str = ""
-    #: Whether a node refuses the reboot if its cluster would lose quorum, or Ceph cannot spare it.
+    #: Whether a node also refuses the reboot if its cluster would lose quorum, or Ceph is not healthy.
     keep_quorum: bool = False
     #: Whether quorum may be lost nonetheless, if all votes are present and HA manages no guest.
     allow_quorum_loss: bool = False

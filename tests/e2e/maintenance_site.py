@@ -51,6 +51,8 @@ def guests_of(lab: Lab) -> dict[int, tuple[str, bool]]:
 class MaintenanceSite(Site):
     """A site on a lab with :func:`add_ha_and_ceph`."""
 
+    holds_jobs = True
+
     def enlist(self, post: Post) -> None:
         agent, home = post.agent, post.agent.directory
         for folder in ("bin", "seen"):
@@ -61,7 +63,7 @@ class MaintenanceSite(Site):
             "systemctl": '[ "$1" = reboot ] && echo reboot >>history && touch rebooting',
         }
         for name, body in programs.items():
-            (home / "bin" / name).write_text(f"#!/bin/sh\ncd {home}\n{HOLD}\n{body}\n")
+            (home / "bin" / name).write_text(f"#!/bin/sh\ncd {home}\n{HOLD if self.holds_jobs else ''}\n{body}\n")
             (home / "bin" / name).chmod(0o755)
         (home / "boot_id").write_text(f"{uuid.uuid4()}\n")
         (home / "node.toml").write_text(POLICY)

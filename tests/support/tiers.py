@@ -17,6 +17,7 @@ NIGHT = (
     "tests/e2e/test_maintenance_killed.py",
     "tests/e2e/test_database_goes_back.py",
     "tests/e2e/test_last_good_state.py",
+    "tests/e2e/test_node_reboot.py",
     "tests/e2e/test_offline_window.py",
     "tests/e2e/test_rollout.py",
     "tests/integration/downgrades/test_downgrade_option.py",

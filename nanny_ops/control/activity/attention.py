@@ -19,6 +19,7 @@ from nanny_ops.control.orders.label import order_label
 from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import headline
+from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -90,6 +91,7 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
     looked_after = guests.without(fleet.unpatched)
     groups = [
         ("state", _outages(fleet)),
+        ("storage", _ceph_and_ha(fleet)),
         ("patches", _of_machines(fleet, [state for state in fleet.states if state.tone != "ok"], most, "attention")),
         ("installation", _installation(fleet)),
         ("orders", _failed_work(fleet)),
@@ -149,6 +151,22 @@ def _outages(fleet: Overview) -> Iterator[Item]:
     yield from _more(offline, "bad", NODES, "offline nodes")
 
 
+def _ceph_and_ha(fleet: Overview) -> Iterator[Item]:
+    """Yield degraded data, and the settings of a maintenance that are still on, whoever has made them."""
+    for cluster in fleet.clusters:
+        shared, name = fleet.shared.get(cluster["id"]), short(cluster["cluster_name"])
+        if shared is None or cluster["status"] == "unknown":
+            continue
+        if shared.is_degraded:
+            yield Item("bad", NODES, f"Ceph of cluster {name} is degraded", "; ".join(shared.ceph_checks))
+        if shared.has_noout:
+            advice = "Ceph rebuilds no lost copies until somebody runs 'ceph osd unset noout'."
+            yield Item("warn", NODES, f"Ceph of cluster {name} has the flag noout", advice)
+        for node in shared.in_ha_maintenance if not fleet.maintenances else ():  # their own items have the mode
+            advice = f"HA places no guest there until 'ha-manager crm-command node-maintenance disable {short(node)}'."
+            yield Item("warn", NODES, f"Node {short(node)} is in HA maintenance mode", advice, topic="maintenance")
+
+
 def _of_machines(fleet: Overview, states: Sequence[State], most: int, card: str) -> Iterator[Item]:
     yield from (item_of(fleet, state) for state in states[:most])
     if others := states[most:]:
@@ -189,7 +207,7 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
             "bad" if row.state == "halted" else "warn",
             url,
             title,
-            row.order.reason,
+            " ".join([row.order.reason, *fleet.left_by_maintenance.get(row.order.id, ())]),
             row.order.updated_at,
             topic="maintenance",
         )
@@ -346,6 +364,13 @@ def _reboots(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
         yield Item("warn", f"{GUESTS}?updates=reboot", title, about=guests.reboot_ids)
     if hosts := [key for key, host in fleet.hosts.items() if host.brief["restart_required"]]:
         yield Item("warn", AGENTS, f"Reboot required for {counted(len(hosts), 'host')}", about=hosts)
+    items = []
+    for agent in fleet.agents:
+        if (host := fleet.hosts.get(agent.agent_id)) and host.not_running:
+            title = f"Updates of {short(agent.hostname)} are {not_running.STATE}"
+            items.append(Item("warn", _url_of(agent), title, " ".join(host.not_running), about=[agent.agent_id]))
+    yield from items[:FIRST_FEW]
+    yield from _more(items, "warn", "/console/updates", "nodes whose updates do not run")
 
 
 def _unknown_states(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:

@@ -14,8 +14,10 @@ from nanny_ops.control.agents import agent_service
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
-from nanny_ops.control.fleet import agent_problem, fleet, patch_status
+from nanny_ops.control.fleet import agent_problem, fleet, patch_status, shared_services
 from nanny_ops.control.fleet.patch_status import Assessment
+from nanny_ops.control.fleet.shared_services import SharedServices
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.storage_store import StorageFilter
 from nanny_ops.control.fleet.store.task_store import TaskFilter
 from nanny_ops.control.guest_state import held, present, seen
@@ -23,6 +25,7 @@ from nanny_ops.control.guest_state.history import NOT_RUN, History
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
@@ -40,6 +43,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
@@ -68,7 +72,11 @@ class Overview:
     agents: list[Agent]
     hosts: dict[str, Assessment]
     rollouts: list[Rollout]
+    #: The halted and paused maintenances; by the id of each, sentences on the settings and guests that it has left.
     maintenances: list[NamedOrder]
+    left_by_maintenance: dict[str, list[str]]
+    #: Ceph and HA by the id of their cluster, except while a maintenance is at work there.
+    shared: dict[str, SharedServices]
     schedules: list[Schedule]
     #: Upgrades that wait for a repair.
     waits: list[tuple[NamedOrder, RepairWait]]
@@ -125,6 +133,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     unseen = [state for state in states if state.machine.id not in marked]
     halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
     is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
+    progress = _progress_of(tx, maintenances)
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -134,6 +143,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         hosts=patch_status.assess(tx, active, (), (), now),
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if row.state in STOPPED],
+        left_by_maintenance={key: drain_changes.left(found.nodes) for key, found in progress.items()},
+        shared=_shared(tx, person, {found.scope for found in progress.values() if found.state not in STOPPED}),
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
         history=history,
@@ -153,6 +164,16 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         weak_symptoms=story.weak_symptoms(tx, person.teams),
         due_soon=set() if is_halted else _due_soon(tx, schedules, history, now) - unpatched,
     )
+
+
+def _progress_of(tx: Tx, maintenances: list[NamedOrder]) -> dict[str, maintenance_store.Progress]:
+    orders = order_store.get_many(tx, [row.order.id for row in maintenances]) if maintenances else {}
+    return {key: maintenance_store.progress_of(order) for key, order in orders.items()}
+
+
+def _shared(tx: Tx, person: Person, busy: set[str]) -> dict[str, SharedServices]:
+    clusters, _ = proxmox_store.cluster_page(tx, person.teams, fleet.MAX_ROWS, 0)
+    return {cluster.id: shared_services.of_cluster(cluster) for cluster in clusters if cluster.id not in busy}
 
 
 def _due_soon(tx: Tx, schedules: list[Schedule], history: History, now: datetime) -> set[str]:

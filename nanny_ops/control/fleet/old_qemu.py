@@ -34,3 +34,10 @@ def runs(tx: Tx, kept: Upkeep) -> bool:
     guest, marked_at = proxmox_store.known_guest(tx, kept.scope, int(kept.target[5:])), parse_stamp(kept.body[KEY])
     changes = (guest.state_since, guest.moved_at) if guest else ()
     return guest is not None and guest.status == "running" and all(at is None or at <= marked_at for at in changes)
+
+
+def on_node(tx: Tx, host: Upkeep) -> list[str]:
+    """Return the VMIDs of the machines that a node's check has marked, and that still have that process."""
+    keys = [(host.scope, target) for target in host.body.get(OF_NODE, ()) if target in host.body.get("services", ())]
+    marked = patch_status_store.get_many(tx, [host.team_id], keys).values() if keys else ()
+    return sorted(kept.target[5:] for kept in marked if runs(tx, kept))

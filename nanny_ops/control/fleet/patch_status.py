@@ -23,7 +23,8 @@ from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store,
 from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
-from nanny_ops.protocol.patch_report import System
+from nanny_ops.protocol.logic import not_running
+from nanny_ops.protocol.patch_report import KERNEL_PINNED, System
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
 from nanny_ops.protocol.views.image import ImageCounts
 from nanny_ops.protocol.views.updater import ApplicationStatus
@@ -95,6 +96,8 @@ class Assessment(NamedTuple):
     left_alone: LeftAlone | None = None
     #: Of a guest that an admin has excluded; its updates are known as those of any other.
     exclusion: Exclusion | None = None
+    #: A sentence for each update of a node that is installed, but does not run.
+    not_running: Sequence[str] = ()
 
     @property
     def kept_by(self) -> KeptBy:
@@ -116,6 +119,8 @@ class Assessment(NamedTuple):
     @property
     def state(self) -> UpkeepState:
         """Return its state by packages, images and applications; those that nobody has asked for do not count."""
+        if self.package_state == "up_to_date" and self.not_running:
+            return "pending"
         if self.package_state == "up_to_date" and any(item.is_outdated for item in self.applications):
             return "pending"
         if self.package_state == "up_to_date" and any(
@@ -189,6 +194,8 @@ def page(
         if needs_reports
         else patch_status_store.without_reports(tx, person.teams)
     )
+    if not needs_reports:  # the state of a node depends on its report
+        kept |= patch_status_store.get_many(tx, person.teams, [_key(item) for item in hosts])
     known = _known(tx, kept, patch_status_store.pending(tx, person.teams), enrolled, guests, now)
     mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
     targets: list[Agent | AnyGuest] = [*hosts, *guests]
@@ -315,7 +322,21 @@ def _assess(known: _Lookup, key: tuple[str, str], *, unknown: bool) -> Assessmen
     if exclusion is not None:
         reason = f"It {exclusion.describe()}. {reason}".strip()
     has_old_qemu = old_qemu.runs(known.tx, kept)
-    return Assessment(kept, waits, state, reason, known.proxmox.get(key[1]), has_old_qemu, exclusion=exclusion)
+    proxmox = known.proxmox.get(key[1])
+    waiting = () if proxmox is None else _not_running(known.tx, kept, scanner)
+    return Assessment(kept, waits, state, reason, proxmox, has_old_qemu, exclusion=exclusion, not_running=waiting)
+
+
+def _not_running(tx: Tx, node: Upkeep, agent: Agent | None) -> list[str]:
+    """Return what the last check of a node has found; after a reboot its agent knows the kernel sooner."""
+    kernel = node.body.get("kernel_newest", "")
+    is_running = kernel in (node.body.get("kernel_running"), agent and agent.kernel_version)
+    return not_running.describe(
+        kernel="" if is_running else kernel,
+        pin=node.body.get(KERNEL_PINNED, ""),
+        daemons=not_running.ceph_daemons(node.body.get("services", ())),
+        vmids=old_qemu.on_node(tx, node),
+    )
 
 
 def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: Mapping[str, str]) -> UpkeepRow:
@@ -332,7 +353,9 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         agent_id=target.id if is_host else None,
         cluster_name=clusters.get(target.cluster_pk or ""),
         state=found.state,
-        why=" ".join(filter(None, (found.left, found.why, found.images.describe() if found.images else ""))),
+        why=" ".join(
+            filter(None, (found.left, found.why, *found.not_running, found.images.describe() if found.images else ""))
+        ),
         images=found.images,
         applications=found.applications,
         package_state=found.package_state,
@@ -343,6 +366,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         restart_required=kept.body.get("reboot_required"),
         restart_why=[*kept.body.get("reboot_why", []), *([old_qemu.WHY] if found.old_qemu else [])],
         old_qemu=found.old_qemu,
+        not_running=list(found.not_running),
         services=kept.body.get("services", []),
         system=found.left_alone.system if found.left_alone else _name_of(system),
         kept_by=found.kept_by,

@@ -13,12 +13,14 @@ from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.page import Listed, Paging
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.losses import copies, forecast
+from nanny_ops.control.losses.describe import orders
 from nanny_ops.control.losses.describe.context import Context
+from nanny_ops.control.maintenance import reboot_dry_run
 from nanny_ops.control.schedules.api import schedule as schedule_api
 from nanny_ops.control.state import Control, State
 from nanny_ops.errors import BadRequest, Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.logic import losing_acts
-from nanny_ops.protocol.loss import Losses, LossRequest, SavedCopy
+from nanny_ops.protocol.loss import Loss, Losses, LossRequest, SavedCopy
 from nanny_ops.protocol.schedule import Schedule
 
 router = Router(prefix="/api", tags=["losses"])
@@ -52,11 +54,12 @@ async def describe(body: LossRequest, person: Person, control: State) -> Losses:
         found = await agent_query.plan(
             control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
         )
+        losses = await _with_answer_of_node(found.losses, body, person, control)
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:
         return Losses(losses=[], refusal=error.message if person.has_scope("read") else forecast.NEEDS_READ)
     if body.keep and (original := found.original):
         await control.database.write(lambda tx: copies.keep(tx, original, now))
-    return Losses(losses=found.losses)
+    return Losses(losses=losses)
 
 
 @router.get("/saved-copies")
@@ -73,6 +76,20 @@ async def restore_saved_copy(copy_id: str, person: AsPerson, control: Control) -
     restored = await control.database.write(lambda tx: copies.restore(tx, person, copy_id, control.clock()))
     control.bus.wake()
     return restored
+
+
+async def _with_answer_of_node(losses: list[Loss], body: LossRequest, person: Person, control: State) -> list[Loss]:
+    """Add to the dry run of a node's reboot whether its cluster can spare it. Raises Conflict if it would refuse."""
+    if body.keep or [loss.code for loss in losses] != [orders.UPTIME] or not person.has_scope("read"):
+        return losses
+    found = await control.database.read(
+        lambda tx: orders.rebooted_node(Context(tx, person, control.settings, control.clock(), body))
+    )
+    if found is None:
+        return losses
+    agent, force = found
+    answer = await reboot_dry_run.ask(control.database, control.clock, agent, person.id, force=force)
+    return [*losses, Loss(code="cluster", text=answer, asks=False)]
 
 
 def _has_route(request: Request, described: LossRequest) -> bool:

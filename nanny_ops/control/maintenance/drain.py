@@ -1,4 +1,4 @@
-"""Drain orders, which only a maintenance places."""
+"""Drain orders, which a maintenance and the dry run of a node's reboot place."""
 
 from dataclasses import dataclass
 from datetime import datetime
@@ -16,7 +16,7 @@ from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.drain import ClusterReading, DrainResult, DrainSpec, spec_problem
+from nanny_ops.protocol.drain import READ_ONLY_ACTIONS, ClusterReading, DrainResult, DrainSpec, spec_problem
 from nanny_ops.protocol.order import Order
 
 
@@ -46,7 +46,11 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask the cluster for an inventory after guests may have moved; else it would lag for minutes."""
-        if order.started_at and order.spec.action != "check" and (agent := agent_store.find(tx, order.agent_id)):
+        if (
+            order.started_at
+            and order.spec.action not in READ_ONLY_ACTIONS
+            and (agent := agent_store.find(tx, order.agent_id))
+        ):
             members = gate_store.hosts(tx, order.team_id, agent.cluster_pk or agent.id)
             query_service.ask(tx, [member.id for member, _, _ in members], "proxmox", now)
 

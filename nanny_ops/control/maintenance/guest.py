@@ -9,6 +9,7 @@ from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
@@ -19,7 +20,7 @@ from nanny_ops.protocol.patch_batch import Select
 def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:
     """Update the placements of a node, and return the gates ``room`` and ``guests`` as its step needs them."""
     node.name, node.guests = reading.node, maintenance_plan.locate(node.guests, reading)
-    interrupted = run.progress.interrupted
+    node.changed_settings, interrupted = reading.changed_settings, run.progress.interrupted
     if node.step in ("settle", "restore"):  # the restoration is the remedy for a guest that is away or down
         return []
     if node.step == "verify":  # an abort is the way out if a guest was stopped on purpose
@@ -43,14 +44,21 @@ def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
 
 
 def locate(run: MaintenanceRun, node: MaintenanceNode) -> None:
-    """Note where the node's last order has left its guests; a pause keeps its result from being handled."""
-    last = max(
-        order_store.get_many(run.tx, list(node.orders.values())).values(),
-        key=lambda order: order.created_at,
-        default=None,
-    )
-    if last is not None and (reading := reading_of(last)):
-        node.guests = maintenance_plan.locate(node.guests, reading)
+    """Note how the node's last drain order has left it; a pause or a halt keeps its result from being handled."""
+    orders = order_store.get_many(run.tx, list(node.orders.values())).values()
+    begun = [order for order in orders if order.kind == "drain" and order.started_at]
+    if last := max(begun, key=lambda order: (order.started_at, order.created_at), default=None):
+        note_result(node, last)
+
+
+def note_result(node: MaintenanceNode, order: StoredOrder) -> None:
+    """Note where a drain order has seen the guests of a drained node, and which settings it has left changed."""
+    if not node.drained:
+        return
+    if reading := reading_of(order):
+        node.guests, node.changed_settings = maintenance_plan.locate(node.guests, reading), reading.changed_settings
+    elif order.started_at and order.spec.action == "evacuate":  # the other actions only undo
+        node.changed_settings = None
 
 
 def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) -> list[Gate]:

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import member, step
+from nanny_ops.control.maintenance import guest, member, step
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
@@ -62,7 +62,7 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         node = run.node
         if node is None or not node.drained or child.spec.action in ("check", "start"):
             return ""
-        moved = [guest.vmid for guest in node.guests if child.kind == "drain"]
+        moved = [placement.vmid for placement in node.guests if child.kind == "drain"]
         other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, now)
         if other:
             return f"The order {other} is still running in this cluster."
@@ -205,9 +205,10 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     run.withdraw_child("The maintenance was aborted.")
     run.progress.aborted_by, node = actor, run.node
     if force and node is not None and node.drained:
-        guests = ", ".join(str(guest.vmid) for guest in node.guests) or "none"
-        node.reason = f"Check Ceph's noout flag, the HA maintenance mode of {node.name}, and its guests: {guests}."
-        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", node.reason, *node.notes]))
+        guest.locate(run, node)
+        node.reason = "The maintenance was aborted by force."
+        later = f"The next maintenance of {node.name} undoes its settings, but moves no guest back."
+        run.end(Outcome.CANCELLED, f"Aborted by {actor} with nothing undone. {later}")
     else:
         step.rewind(run)
         run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")

@@ -25,7 +25,7 @@ from nanny_ops.protocol.reboot import RebootRequest
 MIGRATION_SECONDS, BYTES_PER_SECOND = 30, 100_000_000
 #: Seconds for all gates of a node.
 GATE_SECONDS = 60
-#: A step, or the start of the guests that the reboot has stopped, which comes before its turn.
+#: A step, or the part of the restoration that waits for no gate: the start of stopped guests and the end of noout.
 Task = NodeStep | Literal["start"]
 
 
@@ -112,4 +112,4 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Ki
             return "drain", replace(moving, action="start", guests=run.progress.interrupted)
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
-    return "drain", check
+    return "drain", replace(check, without_reboot=request.reboot == "never" or step in ("settle", "verify"))

@@ -21,6 +21,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api import order as order_api
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import Conflict, ValidationFailed
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import MaintenanceAction, MaintenanceNode, MaintenanceRequest
 from nanny_ops.protocol.patch import PatchTerms
 
@@ -123,7 +124,14 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
         return {"row": row, "children": rows, "maintenance": maintenance_kind.KIND.to_response(found)}
 
     values = await visit.control.database.read(read)
-    return visit.render("maintenance.html", **values, stages=stages, methods=METHODS, allowances=terms.ALLOWANCES)
+    return visit.render(
+        "maintenance.html",
+        **values,
+        stages=stages,
+        left=drain_changes.left,
+        methods=METHODS,
+        allowances=terms.ALLOWANCES,
+    )
 
 
 @router.post("/maintenances/{order_id}/start")

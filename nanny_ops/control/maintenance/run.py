@@ -12,6 +12,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol import verdict as verdicts
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH, parse_stamp
@@ -33,9 +34,9 @@ class MaintenanceRun:
 
     @property
     def node(self) -> MaintenanceNode | None:
-        """Return the current node; all nodes are planned before the first one is changed."""
+        """Return the current node; all are planned, and rid of left settings, before the first is drained."""
         left = [node for node in self.progress.nodes if node.state in ("pending", "running")]
-        return min(left, key=lambda node: node.step != "plan", default=None)
+        return min(left, key=lambda node: (node.step != "plan", node.step != "restore"), default=None)
 
     def child(self) -> StoredOrder | None:
         """Return the order of the current step, locked so that its agent cannot begin it meanwhile."""
@@ -70,7 +71,8 @@ class MaintenanceRun:
         self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, EPOCH, ""
         if not any(node.drained for node in self.progress.nodes):
             self.progress.scope = ""
-        self.emit(event, self.node)
+        left = drain_changes.left(self.progress.nodes) if state in ("halted", "paused") else []
+        self.emit(event, self.node, reason=" ".join([reason, *left]))
 
     def halt(self, node: MaintenanceNode, reason: str) -> None:
         """Stop until a user resumes or aborts; a dry run records the reason and continues with the next node."""
@@ -105,7 +107,8 @@ class MaintenanceRun:
         self.reason, self.progress.scope = reason, ""
         self.order = lifecycle.move(self.tx, self.order, status, self.now, outcome=outcome.value, reason=reason)
         counts = verdicts.count(maintenance_verdict.of(self.tx, self.order, node) for node in self.progress.nodes)
-        self.emit("ended", outcome=outcome.value, verdict_counts=counts)
+        told = " ".join([reason, *drain_changes.left(self.progress.nodes)])
+        self.emit("ended", outcome=outcome.value, verdict_counts=counts, reason=told)
 
     def judge(self, node: MaintenanceNode) -> TargetVerdict:
         """Give a node its verdict, and return it."""

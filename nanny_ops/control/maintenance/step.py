@@ -1,6 +1,6 @@
 """The state machine of a maintenance: handle the result of one step and order the next, in one transaction.
 
-    plan (all nodes), then for each node:
+    plan (all nodes), [restore] (those that an earlier maintenance has left changed), then for each node:
     scan, check, evacuate, confirm, patch, [confirm, reboot], settle, restore, verify
 
 The steps plan, check, confirm, settle and verify read the cluster and evaluate the gates. If snapshots have to be
@@ -13,6 +13,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
+from nanny_ops.control.fleet import patch_status, shared_services
 from nanny_ops.control.maintenance import guest, member, own_snapshots
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import plan as maintenance_plan
@@ -28,6 +29,8 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.drain import ClusterReading, Gate
+from nanny_ops.protocol.logic import not_running
+from nanny_ops.protocol.logic.drain_changes import NOOUT
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
@@ -59,13 +62,14 @@ ACTIVITY: dict[NodeStep, str] = {
     "restore": "bringing the guests back",
     "verify": "checking the gates again",
 }
+UNDOING = "undoing the settings of an earlier maintenance"
 REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 
 
 def advance(run: MaintenanceRun) -> datetime | None:
     """Advance until a step must wait; return the latest time for the next call."""
     _handle_window_end(run)
-    if run.progress.state == "paused" and run.node is not None:
+    if run.progress.state in ("halted", "paused") and run.node is not None:
         guest.locate(run, run.node)
     next_at = None
     while next_at is None and run.progress.state in ("running", "aborting"):
@@ -95,10 +99,10 @@ def rewind(run: MaintenanceRun) -> None:
     counts = child is not None and (child.outcome in GOOD or run.progress.state == "paused")
     if counts and node.step in ("patch", "reboot"):
         return
-    if node.step in RETURNING:
+    if node.step in RETURNING and node.drained:
         run.go(node, "settle")
     else:
-        run.go(node, node.step if node.step in ("plan", "scan") else "check")
+        run.go(node, node.step if node.step in ("plan", "scan", "restore") else "check")
 
 
 def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
@@ -119,7 +123,8 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         else:
             run.finish_node(node, "skipped", NO_TIME)
         return None
-    if node.step == "check" and (reason := member.busy_reason(run, node) or _hold_cluster(run, node)):
+    begins_changes = node.step == "check" or (node.step == "restore" and not node.drained)
+    if begins_changes and (reason := member.busy_reason(run, node) or _hold_cluster(run, node)):
         run.reason = f"{node.name}: waiting. {reason}"
         return run.now + 3 * MIN_RETRY
     if run.progress.removals:
@@ -155,7 +160,8 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, latest: datetime | None) 
     run.progress.child_id = node.orders[node.step] = child.id
     node.state, node.drained = "running", node.drained or node.step == "evacuate"
     if run.progress.retry_at == EPOCH:
-        run.reason = f"{node.name}: {ACTIVITY[node.step]}."
+        activity = UNDOING if node.step == "restore" and not node.drained else ACTIVITY[node.step]
+        run.reason = f"{node.name}: {activity}."
         run.emit("step", node, operation_id=child.id)
 
 
@@ -181,8 +187,8 @@ def _handle_removal(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
 def _handle_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     never_started = child.outcome == Outcome.EXPIRED and child.started_at is None
     action = child.spec.action
-    if action not in ("", "check") and (reading := reading_of(child)):
-        node.guests = maintenance_plan.locate(node.guests, reading)
+    if action not in ("", "check"):
+        guest.note_result(node, child)
     if action == "start":  # if it has failed, the restoration tries again and reports it
         run.progress.start = "tried"
         run.go(node, "settle")
@@ -212,7 +218,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
     report = (patch_store.report_of(run.tx, child.id) or {}) if child.kind == "patch" else {}
     if child.kind == "patch":
         node.package_count = child.result_as(PatchSummary).package_count
-        node.reboot_required = report.get("reboot_required")
+        node.reboot_required = True if _has_old_ceph(report) else report.get("reboot_required")
         node.boot_problem = _boot_problem(run, node, restored(report).caution_text(NEXT_BOOT))
     match node.step:
         case "scan" if why := _why_not_drained(run, node, child, report):
@@ -224,9 +230,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
             run.finish_node(node, "failed" if closed else "done", closed)
         case "scan" if node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
             node.guests, node.kept_stopped, node.notes = [], [], []
-            left = package.describe_left(run.tx, child.agent_id, child.target)
-            left = f"{restored(report).caution_text(REPOSITORY_MISSING)} {left}".strip()
-            run.finish_node(node, "done", f"Nothing can be installed. {left}" if left else "It is up to date.")
+            run.finish_node(node, "done", _why_no_work(run, node, child, report))
         case "scan":
             run.go(node, "check")
         case "evacuate":
@@ -239,15 +243,42 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
             node.rebooted, node.reboot_required = True, False
             run.go(node, "settle")
         case _:
-            node.reason = child.reason
-            run.go(node, "verify")
+            _after_restoration(run, node, child)
+
+
+def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
+    if node.drained:
+        node.reason = child.reason
+        run.go(node, "verify")
+    else:
+        node.state, node.changed_settings, run.progress.scope = "pending", [], ""
+        run.go(node, "scan")
+
+
+def _has_old_ceph(report: Mapping[str, Any]) -> bool:
+    return bool(not_running.ceph_daemons(report.get("services", ())))
+
+
+def _not_running(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
+    agent = maintenance_order.agent_of(run, node)
+    return list(patch_status.assess(run.tx, [agent], (), (), run.now)[agent.id].not_running)
+
+
+def _why_no_work(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> str:
+    """Return the reason of a node that is neither patched nor rebooted."""
+    left = package.describe_left(run.tx, scan.agent_id, scan.target)
+    left = f"{restored(report).caution_text(REPOSITORY_MISSING)} {left}".strip()
+    waiting = _not_running(run, node)
+    if left or waiting:
+        return " ".join([f"Nothing can be installed. {left}" if left else "Its updates are installed.", *waiting])
+    return "It is up to date."
 
 
 def _why_not_drained(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> str:
     """Return why the reboot of a node would be unsafe or futile; empty if it is neither."""
     if node.boot_problem:
         return node.boot_problem
-    only_reboot = node.package_count == 0 and run.request.reboot == "if-required"
+    only_reboot = node.package_count == 0 and run.request.reboot == "if-required" and not _has_old_ceph(report)
     return kernel.futile_reason(run.tx, scan, report) if only_reboot else ""
 
 
@@ -266,7 +297,8 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
     run.go(node, "confirm" if maintenance_order.needs_reboot(run, node) else "settle")
     verdict = run.judge(node)
     if run.request.halt_on == "verdict" and verdict.level in DOWN and not run.progress.aborted_by:
-        run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())}")
+        outlook = "It is not rebooted until you resume." if node.step == "confirm" else ""
+        run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())} {outlook}".strip())
 
 
 def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
@@ -309,20 +341,30 @@ def _awaits_rollout(run: MaintenanceRun, node: MaintenanceNode, closed: list[Gat
 
 
 def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
-    """Have the guests that a reboot has stopped started as soon as the node answers, although no step follows."""
+    """Have stopped guests started and noout cleared as soon as the node answers, although no step follows."""
     progress, child = run.progress, run.child()
-    rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
-    if not rebooted or not progress.interrupted or progress.start or (child is not None and child.status in OPEN):
+    if not node.drained or progress.start or (child is not None and child.status in OPEN):
         return
-    if not maintenance_order.is_outdated(run, node):
+    rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
+    # A pause before the reboot keeps the flag, since its resumption may go straight on to the reboot.
+    ends_noout = _may_have_noout(run, node) and (progress.state == "halted" or node.step in ("reboot", *RETURNING))
+    if (ends_noout or (rebooted and progress.interrupted)) and not maintenance_order.is_outdated(run, node):
         order = replace(maintenance_order.draft(run, node, "start"), expires_at=run.now + LATE_BOOT)
         progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id
 
 
+def _may_have_noout(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+    if node.changed_settings is not None:
+        return NOOUT in node.changed_settings
+    return shared_services.of(run.tx, maintenance_order.agent_of(run, node)).has_ceph
+
+
 def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:
-    """Return whether guests that the reboot has stopped would stay down for a gate."""
-    down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
-    return down and node.step == "settle" and not run.progress.start and not maintenance_order.is_outdated(run, node)
+    """Return whether a closed gate would keep stopped guests down, or Ceph from healing."""
+    if node.step != "settle" or run.progress.start or maintenance_order.is_outdated(run, node):
+        return False
+    is_down = any(guest.vmid in run.progress.interrupted and not guest.running for guest in node.guests)
+    return is_down or NOOUT in (node.changed_settings or ())
 
 
 def _stops(run: MaintenanceRun, node: MaintenanceNode, found: Gate) -> bool:
@@ -337,7 +379,8 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
     match node.step:
         case "plan":
             node.state, run.progress.waiting_since = "pending", None
-            run.go(node, "scan")
+            # First of all, since a left flag or HA mode may keep the gates of every node closed.
+            run.go(node, "restore" if reading.left_over and not run.dry else "scan")
         case "check":
             held = [guest.vmid for guest in node.guests if guest.snapshots_to_remove]
             run.go(node, "check" if held else "evacuate")
@@ -368,7 +411,8 @@ def _finish_patched(run: MaintenanceRun, node: MaintenanceNode) -> None:
     if state == "unknown" and not run.progress.aborted_by:
         _wait(run, node, problem)
     else:
-        run.finish_node(node, "failed" if state == "failed" else "done", f"{problem} {node.reason}".strip())
+        remark = problem or " ".join(_not_running(run, node))
+        run.finish_node(node, "failed" if state == "failed" else "done", f"{remark} {node.reason}".strip())
 
 
 def _wait(run: MaintenanceRun, node: MaintenanceNode, reason: str) -> None:
@@ -408,7 +452,9 @@ def _end(run: MaintenanceRun) -> None:
         f"{len(nodes) - len(left)} of {counted(len(nodes), 'node is', 'nodes are')} {'ready' if run.dry else 'done'}."
     )
     if run.progress.aborted_by:
-        run.end(Outcome.CANCELLED, f"Aborted by {run.progress.aborted_by}; all guests are back. {count}")
+        closed = _describe([found for node in nodes if node.step == "verify" for found in node.gates])
+        reason = f"Aborted by {run.progress.aborted_by}; all guests are back. {count} {closed}"
+        run.end(Outcome.CANCELLED, reason.strip())
     elif left:
         outcome = Outcome.PARTIAL if any(node.patched for node in nodes) else Outcome.BLOCKED
         run.end(outcome, count if run.dry else f"{count} {left[0].name}: {left[0].reason or NO_TIME}")

@@ -91,7 +91,7 @@ def removals(tx: Tx, maintenance_id: str) -> list[StoredOrder]:
 def migration_seconds(tx: Tx, team_id: str, agent_id: str) -> int | None:
     """Return the longest of a node's last evacuations and restorations; None if it has had none."""
     chosen = (operations.c.team_id == team_id) & (operations.c.kind == "drain") & (operations.c.agent_id == agent_id)
-    chosen &= (operations.c.outcome == "ok") & (operations.c.request["action"].as_string() != "check")
+    chosen &= (operations.c.outcome == "ok") & operations.c.request["action"].as_string().in_(("evacuate", "restore"))
     chosen &= operations.c.started_at.is_not(None) & operations.c.finished_at.is_not(None)
     query = select(as_number(operations.c.finished_at) - as_number(operations.c.started_at)).where(chosen)
     spans = tx.connection.execute(query.order_by(operations.c.created_at.desc()).limit(HISTORY)).scalars()

@@ -24,6 +24,8 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerd
     state, outcome = {"done": "succeeded"}.get(node.state, node.state), ""
     if last is not None and last.status in {Status.FAILED, Status.EXPIRED} and last.outcome != Outcome.BLOCKED:
         state, outcome = "failed", last.outcome or ""
+    elif state == "failed" and node.drained:
+        state = state_after_force(node)
     elif state == "failed" and node.patched:  # a node that has its guests back fails only for its kernel
         step, outcome = "probe", Outcome.PARTIAL
     elif state == "failed":  # its plan is blocked, or its scan shows that another reboot would not help
@@ -31,3 +33,9 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerd
         state, outcome = "missed", Outcome.PARTIAL if is_futile else Outcome.BLOCKED
     facts = Facts(reboot_rule=request.reboot, state=state, step=step, outcome=outcome, reason=node.reason)
     return patch_verdict.judge_target(tx, maintenance.team_id, orders, facts)
+
+
+def state_after_force(node: MaintenanceNode) -> str:
+    """Return the state, as of a rollout's target, of a node without a failed order that an abort has left drained."""
+    is_complete = node.rebooted or (node.patched and node.reboot_required is False)
+    return "succeeded" if is_complete else "skipped"

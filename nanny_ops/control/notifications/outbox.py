@@ -58,7 +58,8 @@ def collect(tx: Tx, target_id: str, settings: Settings, now: datetime, address: 
     reports = {
         key: report
         for key, (work, event) in last.items()
-        if report_subject.is_over(tx, work) and (report := _report(tx, target, work, event, settings, address, now))
+        if report_subject.is_over(tx, work, now)
+        and (report := _report(tx, target, work, event, settings, address, now))
         if not watched.spares_report(tx, target, work, report)
     }
     messages = []
@@ -114,7 +115,7 @@ def _with_work(
             work = None
         if work is not None and now - event.at < EVALUATION and report_subject.has_unread_result(tx, work):
             return
-        if work is not None and awaited and report_subject.is_over(tx, work):
+        if work is not None and awaited and report_subject.is_over(tx, work, now):
             children = report_store.children(tx, work.team_id, work.parent_id, work.run)
             if any(child.id in awaited for child in children):
                 return

@@ -16,7 +16,8 @@ ORDER_LABELS = {
 _DRAIN_LABELS = {
     "check": "Node check",
     "evacuate": "Node evacuation",
-    "start": "Start of guests",
+    "start": "Start of guests and end of noout",
+    "reboot-check": "Reboot check",
     "restore": "Return of guests",
 }
 

@@ -12,8 +12,10 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents import query as query_service
 from nanny_ops.control.agents.capability import VM_REBOOT, supports
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import shared_services
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store import lease_store
@@ -23,7 +25,7 @@ from nanny_ops.control.patching import kernel, status_update
 from nanny_ops.control.patching.spec import RebootProof, RebootSpec
 from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
-from nanny_ops.protocol.agents.feature import REBOOT
+from nanny_ops.protocol.agents.feature import REBOOT, REBOOT_CHECK
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.package_list import plain
@@ -67,7 +69,21 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
         spec = {"reason": plain(request.reason), "timeout_seconds": request.timeout_seconds, "force": request.force}
         if target.vmid is None and (expected := kernel.expected(tx, agent)):
             spec["kernel"] = expected
+        is_unchecked = target.vmid is None and not request.force and REBOOT_CHECK not in agent.features
+        if is_unchecked and shared_services.of(tx, agent).bind_nodes:
+            spec["keep_quorum"] = True  # an older agent has only the stricter check of a rollout
         return Draft(target=target.name, vmid=target.vmid, spec=spec)
+
+    def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
+        """Let nodes that depend on each other reboot in turn: one that is shutting down still counts in a check."""
+        agent = agent_store.find(tx, order.agent_id)
+        if order.vmid or order.request_as(RebootSpec).force or agent is None or agent.cluster_pk is None:
+            return order, ""
+        if not shared_services.of(tx, agent).bind_nodes:
+            return order, ""
+        lease_store.lock_target(tx, agent.cluster_pk, "host")
+        other = reboot_store.rebooting_node(tx, agent.cluster_pk, now)
+        return order, f"{other} is rebooting in the same cluster." if other else ""
 
     def read_result(self, result: RebootResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the marks of the target; a success needs two that differ. Raises ValidationFailed."""

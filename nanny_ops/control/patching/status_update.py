@@ -28,6 +28,7 @@ from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import (
+    KERNEL_PINNED,
     LEFT_FOR_NODE,
     NEXT_BOOT,
     REPLACEMENT_LEFT,
@@ -47,7 +48,7 @@ UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGE
 MAX_ITEMS, MAX_TEXT = 100, 300
 #: The key of the warnings about pending updates, and the codes of those that are stored otherwise or not at all.
 CAUTIONS = "cautions"
-_OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, "old_kernels")
+_OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
@@ -70,6 +71,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     body = fleet_readiness.without_outdated(before.body, body)
     if report is not None and order.target == "host" and report.reboot_required is not None:
         body |= old_qemu.mark(tx, before, report.services, now)
+        body[KERNEL_PINNED] = report.caution_text(KERNEL_PINNED)[:MAX_TEXT]
     after = replace(
         before, tried_at=now, trouble=problem, trouble_outcome=None if succeeded else order.outcome, body=body
     )

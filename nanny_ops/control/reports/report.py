@@ -41,6 +41,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.finding import Finding, headline
+from nanny_ops.protocol.logic import drain_changes, not_running
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.report import (
@@ -88,6 +89,7 @@ class _Parts:
     upgrades: list[ReportItem]
     removed_snapshots: list[ReportItem]
     #: Security updates of the team's other targets.
+    not_running: list[ReportItem]
     outside: list[ReportItem]
     #: The open ones, by kind.
     findings: list[list[Finding]]
@@ -183,6 +185,7 @@ def _gather(
         cves=list(gains.items(tx, subject.team_id, patches)),
         upgrades=list(release_upgrades.items(tx, subject)),
         removed_snapshots=_removed_snapshots(tx, subject),
+        not_running=list(_not_running(targets, status)),
         outside=list(_outside(targets, status, holds)),
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
@@ -213,6 +216,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
     closed = [gains.brief(item) for item in parts.cves if item.tone == "ok"]
     also = [
         *report_summary.untouched(entries),
+        *parts.not_running,
         *report_summary.left_alone(entries),
         *report_summary.chosen(entries),
         *(gains.brief(item) for item in parts.cves if item.tone != "ok"),
@@ -257,7 +261,7 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
         "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
         "Skipped": [item_of(item, item.reason) for item in targets if item.result == Result.SKIPPED],
-        "Still pending": [*parts.outside, *pending, *still_open],
+        "Still pending": [*parts.not_running, *parts.outside, *pending, *still_open],
         "Findings": [_finding(found) for found in parts.findings],
         "Not known": parts.unknown,
         "What comes next": parts.outlook,
@@ -394,8 +398,14 @@ def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
         if downtime := maintenance_plan.downtime(nodes):
             yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
         if away := [node.name for node in nodes if node.drained]:
-            lines = [f"Still in maintenance: {', '.join(away)}."]
-            yield ReportItem(name="Guests are not back", tone="bad", lines=lines, path=path)
+            lines = drain_changes.left(nodes) or [f"Still in maintenance: {', '.join(away)}."]
+            yield ReportItem(name="The cluster is not restored", tone="bad", lines=lines, path=path)
+
+
+def _not_running(targets: Sequence[ReportTarget], status: Status) -> Iterator[ReportItem]:
+    for item in targets:
+        if (row := status.get((item.target, item.name))) and row.not_running:
+            yield ReportItem(name=item.name, status=not_running.STATE, tone="warn", lines=row.not_running)
 
 
 def _removed_snapshots(tx: Tx, subject: Subject) -> list[ReportItem]:

@@ -137,9 +137,12 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
         for node in maintenance_store.progress_of(subject.parent).nodes:
             halts = node.state == "running" and subject.state == "halted"
             state = "succeeded" if node.state == "done" else "pending" if halts else node.state
+            verdict = maintenance_verdict.of(tx, subject.parent, node)
+            if state == "failed" and node.drained and not verdict.is_at_least("failed"):
+                state = maintenance_verdict.state_after_force(node)
             step = "reboot" if node.patched else "patch"
             facts = _Facts(node.name, "host", node.name, state, step, reason=node.reason)
-            yield host_key(node.agent_id), replace(facts, verdict=maintenance_verdict.of(tx, subject.parent, node))
+            yield host_key(node.agent_id), replace(facts, verdict=verdict)
         return
     rows = rollout_store.targets_among(tx, subject.parent.id, subject.only)
     rechecked = recheck.results(tx, rows)

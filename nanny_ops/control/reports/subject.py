@@ -6,6 +6,8 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
@@ -71,10 +73,10 @@ def of_event(tx: Tx, record: Mapping[str, Any], at: datetime) -> Subject | None:
     return _of_run(tx, report_store.run_of_offline_order(tx, detail.get("operation_id", "")))
 
 
-def is_over(tx: Tx, subject: Subject) -> bool:
+def is_over(tx: Tx, subject: Subject, now: datetime) -> bool:
     """Return whether nothing runs, and nothing more will start without a person or another window."""
     parent, run = subject.parent, subject.run
-    if report_store.has_open_child(tx, subject.parent_id, run):
+    if report_store.has_open_child(tx, subject.parent_id, run) and not _awaits_lost_node(tx, subject, now):
         return False
     if _awaits_rollback(tx, parent):
         return False
@@ -96,6 +98,14 @@ def has_unread_result(tx: Tx, subject: Subject) -> bool:
     running = any(ring["running"] for ring in rollout_store.counts(tx, parent.id).values())
     running = running or bool(rollout_store.in_recheck(tx, parent.id))
     return running and not report_store.has_open_child(tx, parent.id, None)
+
+
+def _awaits_lost_node(tx: Tx, subject: Subject, now: datetime) -> bool:
+    """Return whether a maintenance has stopped at a node that does not answer; an order may wait a day for that."""
+    if subject.parent is None or subject.parent.kind != "maintenance" or subject.state not in ("halted", "aborted"):
+        return False
+    drained = [node for node in maintenance_store.progress_of(subject.parent).nodes if node.drained]
+    return any(is_silent(agent_store.find(tx, node.agent_id), now) for node in drained)
 
 
 def _awaits_rollback(tx: Tx, parent: StoredOrder | None) -> bool:

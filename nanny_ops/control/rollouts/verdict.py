@@ -11,6 +11,7 @@ from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts import failure_recording
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.judge import Facts, judge
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import restored
@@ -47,6 +48,9 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
         verdict = _judge(tx, terms, target)
     elif (target.state, target.step) == ("pending", "reboot") and verdict.reason("would_not_start"):
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."
+        verdict = _judge(tx, terms, target)
+    elif (target.state, target.step) == ("pending", "reboot") and stops and target_key.parse(target.target).is_host:
+        target.state, target.reason = "missed", "Patched, but not rebooted, since it is unwell and has no snapshot."
         verdict = _judge(tx, terms, target)
     elif target.state == "succeeded" and target.has_incomplete_patch and target.outcome not in GOOD:
         target.state, target.step, target.reason = "failed", "patch", target.reason or verdict.summary()

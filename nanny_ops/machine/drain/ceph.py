@@ -1,10 +1,13 @@
-"""Whether Ceph is healthy, and can do without this node."""
+"""Whether Ceph is healthy; ``ceph_spare.py`` asks whether it can do without this node."""
 
+import re
 from collections.abc import Iterator
 
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import Row
+from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.text.plural import counted, first_of
 
 #: The warning that only the restart of the remaining nodes ends.
 OLD_VERSION = "DAEMON_OLD_VERSION"
@@ -36,29 +39,80 @@ OLD_KEYS = frozenset(
     }
 )
 _CLEAN = {"active", "clean", "scrubbing", "deep", "snaptrim", "snaptrim_wait"}
+_NO_CEPH = re.compile(r"binary not installed|not initialized")
+_FLAGS, _OSD_DOWN = "OSDMAP_FLAGS", "OSD_DOWN"
+#: Lines of a check's detail that are quoted.
+_DETAILS = 3
 
 
-def problems(cluster: ClusterAccess, status: Row) -> Iterator[str]:
-    """Yield why this node must not go down now. Raises MachineError."""
-    yield from _health(status["health"])
+def read_status(cluster: ClusterAccess) -> Row | None:
+    """Return Ceph's status, None where Ceph is not set up. Raises ProxmoxError."""
+    try:
+        return dict(cluster.api.get(f"nodes/{cluster.node}/ceph/status"))
+    except ProxmoxError as error:
+        if _NO_CEPH.search(str(error.details.get("reason", ""))):
+            return None
+        raise
+
+
+def has_osds_down(status: Row) -> bool:
+    """Return whether an OSD is down that should hold data."""
     osds = status["osdmap"].get("osdmap", status["osdmap"])
-    if osds["num_up_osds"] < osds["num_in_osds"]:
-        yield f"Only {osds['num_up_osds']} of {osds['num_in_osds']} OSDs are up."
-    for group in status["pgmap"].get("pgs_by_state", []):
-        if not {"active", "clean"} <= set(group["state_name"].split("+")) <= _CLEAN:
-            yield f"{group['count']} placement groups are {group['state_name']}."
-    if not cluster.standalone:
-        yield from _needed_daemons(cluster, status)
+    return bool(osds["num_up_osds"] < osds["num_in_osds"])
 
 
-def _health(health: Row) -> Iterator[str]:
+def has_all_copies(status: Row) -> bool:
+    """Return whether all OSDs are up and all placement groups clean."""
+    return not (has_osds_down(status) or _unclean_groups(status))
+
+
+def problems(status: Row) -> Iterator[str]:
+    """Yield what is wrong with Ceph, with the daemons and pools that its checks name."""
+    health, blocking = status["health"], _blocking(status)
     if health["status"] != "HEALTH_OK" and not health["checks"]:
         yield f"Ceph reports {health['status']}."
-    blocking = {name: check for name, check in health["checks"].items() if _blocks_restart(name, check)}
+    if has_osds_down(status):
+        osds = status["osdmap"].get("osdmap", status["osdmap"])
+        detail = _detail(health["checks"].get(_OSD_DOWN, {}))  # also that of a muted check
+        yield f"Only {osds['num_up_osds']} of {osds['num_in_osds']} OSDs are up{detail}."
+        blocking.pop(_OSD_DOWN, None)
     for name, check in blocking.items():
-        yield f"Ceph reports {name}: {check['summary']['message']}."
-    if blocking.keys() - {"OSDMAP_FLAGS"}:  # Proxmox VE judges the flags even if they are muted
-        yield "If you know a check to be harmless, 'ceph health mute CHECK 4h' lets it pass."
+        yield f"Ceph reports {name}: {check['summary']['message']}{_detail(check)}."
+    for group in _unclean_groups(status):
+        yield f"{counted(group['count'], 'placement group is', 'placement groups are')} {group['state_name']}."
+
+
+def advice(status: Row, *, can_spare: bool) -> Iterator[str]:
+    """Yield what ends those problems. Muting is advised only if nothing else would keep the gate closed."""
+    blocking = _blocking(status)
+    if flags := blocking.pop(_FLAGS, None):  # Proxmox VE judges the flags even if they are muted
+        for flag in sorted(_flags(flags) - HARMLESS_FLAGS):
+            name = "pause" if flag in ("pauserd", "pausewr") else flag
+            yield f"The flag {flag} stays until somebody runs 'ceph osd unset {name}'."
+    if has_osds_down(status):
+        yield "Start each OSD that is down, or replace it."
+    elif can_spare and has_all_copies(status):
+        for name in blocking:
+            yield f"If you know {name} to be harmless, 'ceph health mute {name} 4h' lets it pass."
+
+
+def _unclean_groups(status: Row) -> list[Row]:
+    groups = status["pgmap"].get("pgs_by_state", [])
+    return [group for group in groups if not {"active", "clean"} <= set(group["state_name"].split("+")) <= _CLEAN]
+
+
+def _blocking(status: Row) -> dict[str, Row]:
+    return {name: check for name, check in status["health"]["checks"].items() if _blocks_restart(name, check)}
+
+
+def _detail(check: Row) -> str:
+    """Return the first lines of a check's detail, without those on single placement groups."""
+    lines = [plain(line["message"])[:120] for line in check.get("detail", ()) if not line["message"].startswith("pg ")]
+    return f"; {first_of(lines, _DETAILS)}" if lines else ""
+
+
+def _flags(check: Row) -> set[str]:
+    return set(check["summary"]["message"].removesuffix(" flag(s) set").split(","))
 
 
 def _blocks_restart(name: str, check: Row) -> bool:
@@ -69,37 +123,6 @@ def _blocks_restart(name: str, check: Row) -> bool:
         return any(by_daemon.values())
     if check.get("muted") or name in OLD_KEYS:
         return False
-    if name == "OSDMAP_FLAGS":
-        flags = check["summary"]["message"].removesuffix(" flag(s) set").split(",")
-        return is_error or not HARMLESS_FLAGS.issuperset(flags)
+    if name == _FLAGS:
+        return is_error or not _flags(check) <= HARMLESS_FLAGS
     return is_error or name not in HARMLESS
-
-
-def _needed_daemons(cluster: ClusterAccess, status: Row) -> Iterator[str]:
-    """Ask Ceph about each daemon of this node. The API takes one at a time, but they all go down together."""
-    daemons = _local_daemons(cluster)
-    for service, names in daemons.items():
-        for name in names:
-            answer = cluster.api.get(f"nodes/{cluster.node}/ceph/cmd-safety", service=service, id=name, action="stop")
-            if not answer["safe"]:
-                yield f"Ceph cannot spare {service}.{name}: {answer.get('status') or 'it gives no reason'}."
-                return
-    monitors = status["monmap"].get("num_mons") or len(status["monmap"]["mons"])
-    if 2 * len(set(status["quorum_names"]).difference(daemons["mon"])) <= monitors:
-        yield "Ceph's monitors have no majority without this node."
-    if len(daemons["osd"]) > 1:  # a pool may keep several replicas on one node
-        try:
-            cluster.output("ceph", "osd", "ok-to-stop", *daemons["osd"])
-        except ProxmoxError as error:
-            yield f"Ceph cannot spare all OSDs of this node at once: {error.message}"
-
-
-def _local_daemons(cluster: ClusterAccess) -> dict[str, list[str]]:
-    """Return the names of this node's daemons by service; a name need not be that of the node."""
-    listed = cluster.api.get("cluster/ceph/metadata")
-    places = {service: [key.split("@", 1) for key in listed.get(service) or ()] for service in ("mon", "mds")}
-    places["osd"] = [(str(osd["id"]), osd.get("hostname", "")) for osd in listed["osd"]]
-    return {
-        service: sorted({name for name, host in found if host.partition(".")[0] == cluster.node})
-        for service, found in places.items()
-    }

@@ -9,18 +9,21 @@ from functools import partial
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.drain import guest_task
+from nanny_ops.machine.drain import ceph, guest_task
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.gate import ceph_status, read_gate
+from nanny_ops.machine.drain.gate import UNREADABLE, read_gate
 from nanny_ops.machine.drain.ha_manager import HaManager
-from nanny_ops.machine.drain.journal import HOME, IGNORED, MOVING, NOOUT, ONBOOT, Journal
+from nanny_ops.machine.drain.journal import HOME, MOVING, Journal
 from nanny_ops.machine.drain.migration import Migrator
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
+from nanny_ops.protocol.logic.drain_changes import IGNORED, NOOUT, ONBOOT
 
 FLAG = "cluster/ceph/flags/noout"
 #: Seconds that a node which has just booted gets for its quorum and its services.
 BOOT = 300.0
+#: Seconds that its OSDs then get, before Ceph may take them out and rebuild their copies.
+OSD_START = 300.0
 _ORDER, _UP = re.compile(r"(?:^|,)(?:order=)?(\d+)"), re.compile(r"(?:^|,)up=(\d+)")
 
 
@@ -54,7 +57,7 @@ class Evacuation:
         rows = cluster.api.get("cluster/resources", type="vm")
         here = {int(row["vmid"]) for row in rows if row["node"] == cluster.node}.intersection(spec.guests)
         journal.add(*(f"{HOME}{vmid}" for vmid in here.difference(spec.stopped)))
-        if ceph_status(cluster) is not None and not cluster.api.get(FLAG):
+        if ceph.read_status(cluster) is not None and not cluster.api.get(FLAG):
             journal.add(NOOUT)
             cluster.root().put(FLAG, value=1)
         moves = [move for move in spec.moves if move.vmid in journal.guests]
@@ -73,9 +76,23 @@ class Evacuation:
             self._ha.enter_mode()
 
     def start(self) -> None:
-        """Start the guests that the reboot has stopped, once the node is able to. Raises MachineError, OSError."""
+        """Start the guests that the reboot has stopped, and let Ceph heal. Raises MachineError, OSError."""
         self._cluster.wait(self._booted, BOOT)
         self._start_all()
+        if NOOUT in self._journal.entries:
+            self._cluster.wait(self._osds_are_up, min(OSD_START, self._migrator.seconds_left))
+            self._clear_noout()
+
+    def _osds_are_up(self) -> bool:
+        with suppress(*UNREADABLE):
+            status = ceph.read_status(self._cluster)
+            return status is None or not ceph.has_osds_down(status)
+        return False
+
+    def _clear_noout(self) -> None:
+        if NOOUT in self._journal.entries:
+            self._cluster.root().put(FLAG, value=0)
+            self._journal.remove(NOOUT)
 
     def _booted(self) -> bool:
         with suppress(MachineError):
@@ -92,6 +109,7 @@ class Evacuation:
         """Undo the evacuation; one guest's failure does not keep the others away. Raises MachineError, OSError."""
         cluster, journal = self._cluster, self._journal
         self._start_all()  # first: a container that moves may be the only other member of their service
+        self._attempt("Ceph", self._clear_noout)
         self._attempt("HA", self._ha.leave_mode)
         self._move_all(
             [GuestMove(vmid=vmid, target=cluster.node) for vmid, _ in self._in_startup_order(journal.guests)]
@@ -101,9 +119,6 @@ class Evacuation:
             self._attempt("HA", self._ha.let_go)
         for vmid in journal.vmids(ONBOOT):
             self._attempt(f"Guest {vmid}", partial(self._set_onboot, vmid, enabled=True))
-        if NOOUT in journal.entries:
-            cluster.root().put(FLAG, value=0)
-            journal.remove(NOOUT)
 
     def _stopped(self) -> bool:
         failed = self._move_failed.is_set() or bool(self.problems)

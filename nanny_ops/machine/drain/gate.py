@@ -1,50 +1,66 @@
-"""The health gates that a node evaluates itself, also just before a reboot; an unreadable gate is unknown."""
+"""The health gates that a node evaluates itself; an unreadable gate is unknown."""
 
 import re
 from collections.abc import Callable, Iterator
 
-from nanny_ops.errors import MachineError, NoQuorum, ProxmoxError
-from nanny_ops.machine.drain import ceph, ha_status
+from nanny_ops.errors import MachineError, ProxmoxError
+from nanny_ops.machine.drain import ceph, ceph_spare, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row, describe_unexpected
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
 from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
-from nanny_ops.protocol.text.plural import counted
 
+UNREADABLE = (MachineError, *PARSE_ERRORS)
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
 #: Tasks that matter on other nodes too: a migration would disturb them, or they move guests or stop daemons of Ceph.
 _TASKS = re.compile(
     r"vzdump|(?:qm|vz)(?:restore|clone)|q?migrate|(?:qm|vz|ha)migrate|qmmove|move_volume"
     r"|\w+all|bulk-\w+|srv(?:restart|stop)"
 )
-_NO_CEPH = re.compile(r"binary not installed|not initialized")
 _VOTES = re.compile(r"^(Expected votes|Total votes|Quorum): +(\d+)", re.MULTILINE)
 _OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
 
 
-def read_gates(cluster: ClusterAccess) -> list[Gate]:
+def read_gates(cluster: ClusterAccess, *, rebooting: bool = True) -> list[Gate]:
     """Judge HA, replication, Ceph, running tasks and this node's services."""
-    return [read_gate(cluster, name) for name in _GATES]
+    names: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
+    return [read_gate(cluster, name, rebooting=rebooting) for name in names]
 
 
-def read_gate(cluster: ClusterAccess, name: GateName) -> Gate:
+def read_gate(cluster: ClusterAccess, name: GateName, *, rebooting: bool = True) -> Gate:
     """Judge one of these gates."""
+    if name == "ceph":
+        return ceph_gate(cluster, needs_health=True, rebooting=rebooting)
+    problems: list[str] = []
     try:
-        return gate(name, list(_GATES[name](cluster)))
-    except MachineError as error:
-        return gate(name, [error.message], "unknown")
-    except PARSE_ERRORS as error:
-        return gate(name, [describe_unexpected(name, error)], "unknown")
+        problems.extend(_GATES[name](cluster))
+    except UNREADABLE as error:
+        return unknown(name, error, problems)
+    return gate(name, problems)
 
 
-def ceph_status(cluster: ClusterAccess) -> Row | None:
-    """Return Ceph's status, None where Ceph is not set up. Raises ProxmoxError."""
+def ceph_gate(cluster: ClusterAccess, *, needs_health: bool, rebooting: bool) -> Gate:
+    """Judge Ceph. Without ``needs_health`` its problems only explain why it cannot spare the node."""
+    problems: list[str] = []
     try:
-        return dict(cluster.api.get(f"nodes/{cluster.node}/ceph/status"))
-    except ProxmoxError as error:
-        if _NO_CEPH.search(str(error.details.get("reason", ""))):
-            return None
-        raise
+        if (status := ceph.read_status(cluster)) is None:
+            return Gate(name="ceph")
+        problems.extend(ceph.problems(status))
+        objection = ceph_spare.objection(cluster, status) if rebooting else None
+        advice = list(ceph.advice(status, can_spare=objection is None))
+    except UNREADABLE as error:
+        return unknown("ceph", error, problems)
+    if objection is None:
+        return gate("ceph", [*problems, *advice] if needs_health else [])
+    if objection.remedy:
+        return gate("ceph", [objection.reason, "Waiting cannot end this.", f"{objection.remedy}."], "failed")
+    return gate("ceph", [objection.reason, *problems, *advice])
+
+
+def unknown(name: GateName, error: Exception, problems: list[str]) -> Gate:
+    """Return a gate that could not be read to its end, with the problems that were found until then."""
+    cause = error.message if isinstance(error, MachineError) else describe_unexpected(name, error)
+    return gate(name, [cause, *problems], "unknown")
 
 
 def _ha(cluster: ClusterAccess) -> Iterator[str]:
@@ -70,11 +86,6 @@ def _replication(cluster: ClusterAccess) -> Iterator[str]:
                 yield f"The replication {job['id']} is running."
 
 
-def _ceph(cluster: ClusterAccess) -> Iterator[str]:
-    if (status := ceph_status(cluster)) is not None:
-        yield from ceph.problems(cluster, status)
-
-
 def _tasks(cluster: ClusterAccess) -> Iterator[str]:
     for node in cluster.online:
         for task in cluster.api.get(f"nodes/{node}/tasks", source="active", limit=1000):
@@ -95,24 +106,9 @@ def _services(cluster: ClusterAccess) -> Iterator[str]:
 _GATES: dict[GateName, Callable[[ClusterAccess], Iterator[str]]] = {
     "ha": _ha,
     "replication": _replication,
-    "ceph": _ceph,
     "tasks": _tasks,
     "services": _services,
 }
-
-
-def require_node_spare(cluster: ClusterAccess, *, allow_quorum_loss: bool = False) -> None:
-    """Raise MachineError unless corosync keeps its quorum and Ceph its data without this node."""
-    if (votes := read_votes(cluster)) is None:
-        return
-    if (left := votes.total - votes.own) < votes.needed:
-        loss = f"A reboot would leave {left} of {counted(votes.expected, 'vote')}, and quorum needs {votes.needed}."
-        if not allow_quorum_loss or votes.total < votes.expected:
-            raise NoQuorum(loss)
-        if ha_status.read(cluster.api).resources:
-            raise NoQuorum(f"{loss} With HA resources, a node without quorum resets itself.")
-    if (found := read_gate(cluster, "ceph")).state != "ok":
-        raise ProxmoxError(f"A reboot is not safe for Ceph. {found.reason}")
 
 
 def read_votes(cluster: ClusterAccess) -> Votes | None:

@@ -10,9 +10,10 @@ from functools import cached_property
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.drain import ha_config, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.journal import FAILBACK, HA_MODE, IGNORED, REBALANCE, Journal
+from nanny_ops.machine.drain.journal import Journal
 from nanny_ops.machine.proxmox import ha
 from nanny_ops.machine.proxmox.task import Api
+from nanny_ops.protocol.logic.drain_changes import FAILBACK, HA_MODE, IGNORED, REBALANCE
 
 #: Options of the scheduler by which the manager moves guests to nodes with less load.
 REBALANCING = ("ha-auto-rebalance", "ha-rebalance-on-start")

@@ -11,26 +11,15 @@ import msgspec
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.system import atomic_file
+from nanny_ops.protocol.logic import drain_changes
 
 NAME = "drain.json"
-NOOUT, HA_MODE = "noout", "ha-mode"
 #: Prefixes of a guest's ID: it belongs on this node; it ran when its unfinished migration began.
 HOME, MOVING = "home:", "moving:"
-#: Prefixes of a guest's ID: its option ``onboot`` is switched off; its HA resource is set to ``ignored``.
-ONBOOT, IGNORED = "onboot:", "ignored:"
-#: Prefixes of what is switched off in HA: the failback of a group or resource; an option of the scheduler.
-FAILBACK, REBALANCE = "failback:", "rebalance:"
 #: Prefixes of a guest's ID and times: when its unfinished migration began; from when to when a failed one left it down.
 _SINCE, _DOWN = "since:", "down:"
-#: The entries that are settings of the cluster, and how a plan names them.
-_SETTINGS = {
-    NOOUT: "Ceph's flag noout",
-    HA_MODE: "the HA maintenance mode",
-    ONBOOT: "onboot off for guest {}",
-    IGNORED: "the HA state ignored of guest {}",
-    FAILBACK: "failback off for {}",
-    REBALANCE: "{} off",
-}
+#: The prefixes of the entries that are settings of the cluster.
+_SETTINGS = tuple(drain_changes.SETTINGS)
 
 
 class Journal:
@@ -50,15 +39,15 @@ class Journal:
         except msgspec.DecodeError as error:
             raise MachineError(f"{self._path} is damaged; restore the node by hand and delete it.") from error
         earlier = (entry for key, entries in stored.items() if key != maintenance_id for entry in entries)
-        inherited = sorted(entry for entry in earlier if entry.startswith(tuple(_SETTINGS)))
+        inherited = sorted(entry for entry in earlier if entry.startswith(_SETTINGS))
         self.entries = stored.get(maintenance_id, frozenset(inherited))
         #: Names of the settings that were taken over; empty once this maintenance has written the file.
-        self.inherited = [
-            text.format(entry.removeprefix(prefix))
-            for prefix, text in _SETTINGS.items()
-            for entry in inherited
-            if entry.startswith(prefix)
-        ]
+        self.inherited = drain_changes.names(inherited)
+
+    @property
+    def settings(self) -> list[str]:
+        """Return the entries that are settings of the cluster."""
+        return sorted(entry for entry in self.entries if entry.startswith(_SETTINGS))
 
     @property
     def guests(self) -> list[int]:

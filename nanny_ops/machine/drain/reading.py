@@ -9,16 +9,19 @@ from nanny_ops.machine.drain import ha_config, ha_manager, ha_status, preconditi
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates, read_votes
 from nanny_ops.machine.drain.guest_config import with_config
-from nanny_ops.machine.drain.journal import IGNORED, MOVING, Journal
+from nanny_ops.machine.drain.journal import MOVING, Journal
 from nanny_ops.machine.proxmox.guest import replications
 from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, FailingReplication, HaRules, machine_version
+from nanny_ops.protocol.logic.drain_changes import IGNORED
 from nanny_ops.protocol.logic.package_list import plain
 
 __all__ = ["locate", "read", "with_config"]
 
 
-def read(cluster: ClusterAccess, also: Collection[int], journal: Journal | None = None) -> ClusterReading:
+def read(
+    cluster: ClusterAccess, also: Collection[int], journal: Journal | None = None, *, rebooting: bool = True
+) -> ClusterReading:
     """Read the cluster; ``also`` are guests to report wherever they are. Raises MachineError."""
     rows, bridges = _resources(cluster), _bridges(cluster, cluster.node)
     others = [row for row in rows if row["type"] == "node" and row["node"] in {*cluster.online} - {cluster.node}]
@@ -33,18 +36,21 @@ def read(cluster: ClusterAccess, also: Collection[int], journal: Journal | None 
         node=cluster.node,
         votes=votes,
         has_ha=bool(ha_status.read(cluster.api).resources) if indispensable else None,
-        gates=read_gates(cluster),
+        gates=read_gates(cluster, rebooting=rebooting),
         peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
         guests=guests,
         rebalancing=bool(cluster.api.get("cluster/ha/resources") and ha_manager.rebalancing(cluster.api)),
         left_over=journal.inherited if journal else [],
+        changed_settings=journal.settings if journal else None,
     )
 
 
 def locate(cluster: ClusterAccess, vmids: Collection[int], journal: Journal) -> ClusterReading:
-    """Return a reading that only says where these guests are and whether they run. Raises MachineError."""
+    """Return a reading that only has these guests and the changed settings. Raises MachineError."""
     guests = _guests(cluster, _resources(cluster), vmids, journal)
-    return ClusterReading(node=cluster.node, votes=None, gates=[], peers=[], guests=guests)
+    return ClusterReading(
+        node=cluster.node, votes=None, gates=[], peers=[], guests=guests, changed_settings=journal.settings
+    )
 
 
 def _resources(cluster: ClusterAccess) -> list[Row]:

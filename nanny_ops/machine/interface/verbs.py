@@ -262,11 +262,11 @@ class RebootJob:
     #: Seconds from its beginning within which the target must have started again.
     timeout_seconds: int
     claim: str = ""
-    #: Whether a node refuses the reboot if its cluster would lose quorum.
+    #: Whether a node also refuses the reboot if its cluster would lose quorum, or Ceph is not healthy.
     keep_quorum: bool = False
     #: Whether quorum may be lost nonetheless, if all votes are present and HA manages no guest.
     allow_quorum_loss: bool = False
-    #: Whether a container may be killed that has not shut down in time, and the check of the next boot is left out.
+    #: Whether a container may be killed that has not shut down in time, and the checks before it are left out.
     force: bool = False
     guest: Literal["lxc", "qemu"] = "lxc"
     #: Whether it follows a patch of ours, and is therefore refused if the next boot cannot be checked.

@@ -6,7 +6,7 @@ from contextlib import closing, nullcontext, suppress
 from pathlib import Path
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.drain import reading
+from nanny_ops.machine.drain import reading, reboot_check
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.evacuation import Evacuation
 from nanny_ops.machine.drain.journal import Journal
@@ -14,7 +14,7 @@ from nanny_ops.machine.interface.verbs import DrainJob, JobResult, ProxmoxAccess
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
-from nanny_ops.protocol.drain import DrainSpec, spec_problem
+from nanny_ops.protocol.drain import ClusterReading, DrainSpec, spec_problem
 from nanny_ops.protocol.operation import Outcome
 
 _FAILURES = (MachineError, OSError, *PARSE_ERRORS)
@@ -28,7 +28,8 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
         return _result(Outcome.NO_PROXMOX, "This is not a Proxmox VE node; patch it with 'nanny-ops patch HOST'.")
     environ = {"PATH": path, "LC_ALL": "C", "HOME": "/root"}
     try:
-        credentials = access.read(directory.parent)
+        # The dry run of a reboot asks as the reboot does, whatever the token may read.
+        credentials = None if job.spec.action == "reboot-check" else access.read(directory.parent)
         with closing(connect(credentials.access)) if credentials else nullcontext(Pvesh(environ=environ)) as api:
             return execute(directory, job.spec, ClusterAccess(api, environ))
     except MachineError as error:
@@ -37,10 +38,14 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
 
 def execute(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
     """Do what a spec says. A check that fails is ``blocked``, since it has changed nothing and is tried again."""
+    if spec.action == "reboot-check":
+        answer = ClusterReading(node="", votes=None, gates=reboot_check.closed_gates(cluster), peers=[], guests=[])
+        return JobResult(outcome=Outcome.OK.value, reason="", reading=answer)
     try:
         journal = Journal(directory.parent, spec.maintenance_id)
         if spec.action == "check":
-            return JobResult(outcome=Outcome.OK.value, reason="", reading=reading.read(cluster, spec.guests, journal))
+            answer = reading.read(cluster, spec.guests, journal, rebooting=not spec.without_reboot)
+            return JobResult(outcome=Outcome.OK.value, reason="", reading=answer)
     except _FAILURES as error:
         return _result(Outcome.BLOCKED if spec.action == "check" else Outcome.PARTIAL, _describe(error))
     work, vmids, found = Evacuation(directory, spec, cluster, journal), {*spec.guests, *journal.guests}, None

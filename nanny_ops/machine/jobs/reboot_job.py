@@ -4,6 +4,7 @@ The old marker is journaled and ``started`` is written before the shutdown. A ho
 one finds both after the boot and only compares the markers. A guest is shut down only if it could start again;
 :mod:`nanny_ops.machine.jobs.guest_return` waits for it afterwards, and names the end. Without ``force``, a host or a VM
 is not rebooted if its next boot lacks what the running one uses, nor after our own patch if that cannot be checked.
+Nor is a node that its cluster cannot spare.
 """
 
 import logging
@@ -16,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from nanny_ops.errors import GuestLeftStopped, GuestStopped, MachineError, ProxmoxError, ProxmoxGone, VerbRefused
-from nanny_ops.machine.drain import gate
+from nanny_ops.machine.drain import reboot_check
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.interface.verbs import JobResult, RebootJob
 from nanny_ops.machine.jobs import vm_boot
@@ -34,6 +35,7 @@ from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.system import atomic_file, boot, boot_marker
 from nanny_ops.machine.system.neighbour import Neighbours
+from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
@@ -71,6 +73,8 @@ class RebootRun:
     #: Returns the API of this node, given ``run`` and ``environ``.
     connect: Callable[[Run, Mapping[str, str]], Api] = Pvesh
     check_next_boot: Callable[[], NextBoot] = NextBoot
+    #: The way to this node's cluster; by default its own programs.
+    cluster: ClusterAccess | None = None
     #: The problem with the reboot of a host, if any.
     problem: str = field(default="", init=False)
 
@@ -97,13 +101,11 @@ class RebootRun:
         if guest is not None:
             return self._execute_for_guest(guest, before, release)
         if not self._started.exists():
-            if refusal := self._refusal_by_next_boot():
+            if refusal := self._refusal_by_checks():
                 return refusal
             self._reboot_host()
             self.journal.note(reboot_problem=self.problem)
         release()
-        if not self._started.exists():
-            return JobResult(outcome=Outcome.BLOCKED.value, reason=self.problem)
         return self._await_host(before)
 
     @property
@@ -117,28 +119,28 @@ class RebootRun:
     def _begin(self) -> None:
         atomic_file.replace(self._started, boot.identity().encode())
 
-    def _refusal_by_next_boot(self) -> JobResult | None:
-        """Return the result for a target that is refused for its next boot; None if it may be rebooted."""
-        if self.job.force:
+    def _refusal_by_checks(self) -> JobResult | None:
+        """Return the result for a target that must not be rebooted; it has both answers, since force skips both."""
+        cluster = self.cluster or ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run)
+        next_boot, objection = self._next_boot_problem(), reboot_check.objection_to(self.job, cluster)
+        if next_boot.end is None and not objection:
             return None
-        found = self.check_next_boot()
+        target = f"{os.uname().nodename} --host" if self.job.vmid is None else str(self.job.vmid)
+        # A rollout or a maintenance should wait for its cluster.
+        advice = "Nothing was started." if objection and self.job.after_patch else node_reboot.how_to_force(target)
+        reason = " ".join(filter(None, [objection, next_boot.text, advice]))
+        return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=next_boot.end or "")
+
+    def _next_boot_problem(self) -> NextBoot:
+        found = NextBoot() if self.job.force else self.check_next_boot()
         # A VM that hangs cannot be checked, and is just what an admin reboots.
         if found.end is None or (found.end is StepEnd.NEXT_BOOT_UNREAD and not self.job.after_patch):
             if found.text:
                 self.journal.note(next_boot_remark=found.text)
-            return None
-        target = f"{os.uname().nodename} --host" if self.job.vmid is None else self.job.vmid
-        reason = f"{found.text} To reboot it all the same, run 'nanny-ops reboot {target} --force'."
-        return JobResult(outcome=Outcome.BLOCKED.value, reason=reason, end=found.end)
+            return NextBoot()
+        return found
 
     def _reboot_host(self) -> None:
-        if self.job.keep_quorum:
-            try:
-                cluster = ClusterAccess(Pvesh(self.run, self.environ), self.environ, self.run)
-                gate.require_node_spare(cluster, allow_quorum_loss=self.job.allow_quorum_loss)
-            except (MachineError, OSError) as error:
-                self.problem = f"{error} Nothing was started."
-                return
         self._begin()
         argv = ["systemctl", "reboot", f"--message=nanny-ops: {_wall_message(self.job)}"]
         try:
@@ -201,7 +203,7 @@ class RebootRun:
         if not self._started.exists():
             try:
                 status = self._require_ready(guest)
-                if refusal := self._refusal_by_next_boot():
+                if refusal := self._refusal_by_checks():
                     return refusal
                 self._reboot_guest(guest, status)
             except ProxmoxError as error:

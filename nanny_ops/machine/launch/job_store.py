@@ -23,7 +23,7 @@ import msgspec
 
 from nanny_ops.errors import DiskFull, MachineError, ValidationFailed
 from nanny_ops.machine.interface.plan import FROM_ORDER, Plan
-from nanny_ops.machine.interface.verbs import JOBS, Job, JobResult, ScriptJob
+from nanny_ops.machine.interface.verbs import JOBS, DrainJob, Job, JobResult, ScriptJob
 from nanny_ops.protocol.option import FIRST_RELEASE
 from nanny_ops.protocol.patch_order import DECLARED
 
@@ -214,6 +214,8 @@ def _written(job: Job) -> bytes:
     for name in ("start", "after_patch", "guards_state", "is_unattended"):
         if order.get(name) is False:
             del order[name]
+    if isinstance(job, DrainJob) and not job.spec.without_reboot:
+        del order["spec"]["without_reboot"]
     if not isinstance(job, ScriptJob):
         return json.dumps({"kind": job.kind, **order}, sort_keys=True).encode()
     del order["script"]

@@ -162,7 +162,7 @@ class Policy:
 
     def refuses_drain(self, spec: DrainSpec, now: datetime) -> str:
         """Return why a drain order is forbidden; ``times`` never keep guests from coming back."""
-        forbidden = self.refuses_operation("drain", HOST)
+        forbidden = self.refuses_operation("reboot" if spec.action == "reboot-check" else "drain", HOST)
         if forbidden or spec.action != "evacuate":
             return forbidden
         guests = (self._refuses_target(str(vmid), changes=True) for vmid in spec.guests)

@@ -33,6 +33,8 @@ QEMU = "qemu"
 
 #: Reboots its host and guests, and reports proof of it.
 REBOOT = "reboot"
+#: Asks corosync and Ceph before every reboot of its node, and for a dry run of one.
+REBOOT_CHECK = "reboot-check"
 
 #: Removes snapshots of nanny-ops on order, and keeps as many after a patch as its order says.
 PRUNE = "prune"
@@ -105,6 +107,7 @@ FEATURES: dict[str, str] = {
     CLONE_ONLY: "nothing; the search for a suspect runs on clones",
     QEMU: "virtual machines",
     REBOOT: "reboots",
+    REBOOT_CHECK: "nothing; the dry run of a node's reboot shows whether the cluster can spare the node",
     PRUNE: "snapshot_keep, snapshot_max_age_hours and the removal of snapshots",
     PRUNE_BACKUPS: "the removal of backups that orders made",
     INVESTIGATION: "investigations",
@@ -163,4 +166,5 @@ ANNOUNCED: tuple[str, ...] = (
     UPDATERS,
     UNDO_LOSSES,
     DOWNGRADE,
+    REBOOT_CHECK,
 )

@@ -142,6 +142,11 @@ def schedule(given: Mapping[str, Any]) -> dict[str, Any]:
     return SCHEDULE | found | {"policy": SCHEDULE_POLICY | found["policy"], "rings": _widening(found["rings"])}
 
 
+def plain_schedule(given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a schedule without the careful defaults. A maintenance halts at a broken node even so."""
+    return dict(given) if given.get("maintenance") is None else {"halt_on": "verdict", **given}
+
+
 def _widening(rings: object) -> object:
     """Let the rings widen that name no concurrency; they have not been validated yet."""
     if not isinstance(rings, list):

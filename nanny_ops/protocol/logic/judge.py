@@ -10,7 +10,7 @@ from typing import Any, Literal, Protocol, Self
 
 from nanny_ops.protocol.application import WHY_LEFT
 from nanny_ops.protocol.downgrade import old_versions
-from nanny_ops.protocol.logic import health, order_end, step_end
+from nanny_ops.protocol.logic import health, not_running, order_end, step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -58,6 +58,10 @@ class OrderRow(Protocol):
         """Its kind."""
 
     @property
+    def target(self) -> str:
+        """``host``, or a guest such as ``lxc:101``."""
+
+    @property
     def status(self) -> str:
         """Its status."""
 
@@ -96,7 +100,7 @@ class OrderFacts:
     applies: bool = True
     has_probes: bool = False
     package_count: int = 0
-    #: Why it ran without the snapshot or backup that it asked for.
+    #: Why it ran without the snapshot or backup that it asked for; empty for a host, which never has one.
     unprotected: str = ""
     #: Why it has not updated the images that it was asked to.
     images_obstacle: str = ""
@@ -117,7 +121,7 @@ class OrderFacts:
             applies=order.request.get("mode") == "apply",
             has_probes=bool(order.request.get("probes")),
             package_count=result.get("package_count") or 0,
-            unprotected=result.get("unprotected", ""),
+            unprotected="" if order.target == "host" else result.get("unprotected", ""),
             images_obstacle=result.get("images_obstacle", ""),
             updaters_obstacle=result.get("updaters_obstacle", ""),
             report=restored(report or {}),
@@ -400,6 +404,8 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
             yield _reason("not_watched")
     elif report.reboot_required:
         yield _reason("reboot_required", names=report.reboot_why)
+    elif daemons := not_running.ceph_daemons(report.services):
+        yield _reason("reboot_required", names=(f"Ceph's {daemon}" for daemon in daemons))
     elif report.reboot_required is None and facts.reboot_rule == "if-required" and _changed(patch, []):
         yield _reason("reboot_unknown")
 

@@ -84,6 +84,8 @@ def to_create(path: str, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the body of a POST without the newer fields that have their defaults."""
     if path not in PATHS:
         return dict(request)
+    if path == "/api/maintenances":  # its ``halt_on`` has another default
+        return _without_defaults(request, {}, frozenset({"halt_on"}))
     if path == "/api/schedules" or request.get("careful", False) is not False:
         return _without_defaults(request, {}, _CAREFUL)
     # Rollouts know ``careful`` since 0.7.0. It is not in ADDED, because for a schedule false is a choice.

@@ -1,8 +1,9 @@
 """The guests that nothing starts again after a reboot of their node."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.text.plural import counted, first_of
 
 MAX_NAMED = 5
@@ -19,3 +20,19 @@ def stay_off_warning(running: Iterable[Mapping[str, Any]]) -> str:
 
 def _stays_off(guest: Mapping[str, Any]) -> bool:
     return guest.get("onboot") is False and guest.get("ha_state") in {"", "ignored"}
+
+
+def objection(closed: Sequence[Gate]) -> str:
+    """Return what the closed gates of the check before a reboot say; empty without any."""
+    if not closed:
+        return ""
+    if all(gate.state == "unknown" for gate in closed):
+        lead = "It is unknown whether the cluster can spare this node."
+    else:
+        lead = "The cluster cannot spare this node."
+    return " ".join([lead, *(gate.reason for gate in closed)])
+
+
+def how_to_force(target: str) -> str:
+    """Return the advice after a refusal; ``target`` is a VMID, or a host's name with ``--host``."""
+    return f"To reboot it all the same, run 'nanny-ops reboot {target} --force'."

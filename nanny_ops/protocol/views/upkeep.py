@@ -40,6 +40,8 @@ class UpkeepRow:
     services: list[str] = field(default_factory=list)
     #: Whether it is a virtual machine whose QEMU process uses files that were replaced on its node.
     old_qemu: bool = False
+    #: A sentence for each update of a node that is installed, but does not run. Its ``state`` is then ``pending``.
+    not_running: list[str] = field(default_factory=list)
     system: str = ""
     support: Support = "unknown"
     #: The last day of support, if known.

@@ -68,7 +68,9 @@ def _faults(agent: JoinedAgent, *, minor: bool) -> Iterator[str]:
 
 def describe(check: FirstCheck) -> str:
     """Return the line of a host or guest."""
-    if check.state == "pending":
+    if check.state == "pending" and not check.pending and check.why:
+        result = check.why
+    elif check.state == "pending":
         result = counted(check.pending or 0, "update")
         if check.security:
             result += f", {at_least(check.security, check.unrated)} for security"

@@ -28,6 +28,7 @@ from nanny_ops.cli.terminal.table import (
 )
 from nanny_ops.cli.terminal.value_format import in_words
 from nanny_ops.protocol import kept_by
+from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.text.plural import at_least, counted
 from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import Support, UpkeepState
@@ -80,6 +81,9 @@ def list_updates(
     if not any(row.get("applications") for row in found):
         del columns["application"]
     rows = [_row(row) for row in found if _has_known_updates(row)]
+    for row in rows:
+        if row.get("not_running") and row["package_state"] == "up_to_date":
+            row["state"] = not_running.STATE
     if not is_wide():
         rows = [row | {"why": f"{condition.note(row)} {row['why']}".strip()} for row in rows]
     left_alone = kept_by.line((row["name"], row["kept_by"]) for row in found if row.get("kept_by"))

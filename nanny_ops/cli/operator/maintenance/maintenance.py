@@ -158,6 +158,7 @@ def _act(key: str, action: MaintenanceAction, *, watch: bool, as_json: bool, for
             show_one(asdict(found), as_json=True)
         else:
             show_one({"maintenance": found.id, "state": found.state, "reason": found.reason}, as_json=False)
+            maintenance_view.show_left(found)
 
 
 def _request(nodes: list[str], typed: RawOptions) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from nanny_ops.cli.terminal.exit_code import FAILED, INTERRUPTED
 from nanny_ops.cli.terminal.table import Column, age, show, show_one
 from nanny_ops.cli.terminal.value_format import format_duration, printable
 from nanny_ops.client import Client
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import GuestPlacement, Maintenance, MaintenanceNode
 
 COLUMNS: dict[str, Column] = {
@@ -54,9 +55,16 @@ def show_maintenance(found: Maintenance, *, as_json: bool) -> None:
     )
     if notes := [f"{node.name}: {note}" for node in found.nodes for note in node.notes]:
         print("", *map(printable, notes), sep="\n")
+    show_left(found)
     gates = [(node, gate) for node in found.nodes for gate in node.gates if gate.state != "ok"]
     own_reason = [(node, gate) for node, gate in gates if gate.name != "room" and not _blocked(node, gate.name)]
     _table([{"node": node.name, "gate": g.name, "state": g.state, "reason": g.reason} for node, g in own_reason])
+
+
+def show_left(found: Maintenance) -> None:
+    """Print the settings and guests that a stopped maintenance has not put back."""
+    if found.state not in ACTIVE and (left := drain_changes.left(found.nodes)):
+        print("", *map(printable, left), sep="\n")
 
 
 def follow(client: Client, key: str, *, as_json: bool, wanted: str = "completed", new: bool = False) -> None:

@@ -21,7 +21,7 @@ from nanny_ops.cli.terminal.table import AsJson, Limit, moment, print_lines, pri
 from nanny_ops.client import Client
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.logic import node_reboot
-from nanny_ops.protocol.operation import GOOD
+from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.reboot import DEFAULT_TIMEOUT, MAX_TIMEOUT, MIN_TIMEOUT, Reboot
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.watch import END
@@ -32,7 +32,7 @@ Force = Annotated[
     bool,
     typer.Option(
         "--force",
-        help="Kill a container that has not shut down in time; reboot a host or VM whose next boot is not proven.",
+        help="Kill a container that has not shut down in time; skip the checks of the next boot and of the cluster.",
     ),
 ]
 
@@ -185,7 +185,10 @@ def _print_brief(ended: Reboot, label: str) -> None:
     if ended.outcome in GOOD:
         typer.echo(f"{label}: rebooted.")
         return
-    print_lines([f"{label}: the reboot failed ({ended.outcome or ended.status})."])
+    if ended.outcome == Outcome.BLOCKED:
+        print_lines([f"{label}: not rebooted (blocked)."])
+    else:
+        print_lines([f"{label}: the reboot failed ({ended.outcome or ended.status})."])
     print_lines([ended.explanation], indent=2)
     print_lines([f"Details: nanny-ops reboot show {shortened(ended.id)}"])
     raise typer.Exit(1)

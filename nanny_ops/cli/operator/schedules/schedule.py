@@ -141,6 +141,8 @@ def add(
         | _without_none(name=name, description=description, offline=offline)
         | {"maintenance": schedule_option.to_maintenance(None, typed)}
     )
+    if request["maintenance"] is not None and "halt_on" not in typed:
+        request["halt_on"] = "verdict"
     request |= _when(window, start, length, time_zone) | ({"careful": True} if is_careful else {})
     if not (request.get("select") or request.get("all")):
         raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")

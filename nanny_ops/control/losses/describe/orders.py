@@ -2,11 +2,13 @@
 
 from dataclasses import replace
 
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.losses.describe.context import Context, Found, named
 from nanny_ops.control.orders import order_kind, order_service
+from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, prune
 from nanny_ops.control.patching.failure.failure_history import name_of
@@ -19,9 +21,12 @@ from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
 from nanny_ops.protocol.patch_batch import BatchRequest
 from nanny_ops.protocol.prune import PruneRequest
+from nanny_ops.protocol.reboot import RebootRequest
 from nanny_ops.protocol.rollout import RolloutRequest
 from nanny_ops.protocol.text.plural import counted
 
+#: The code of the loss by a reboot.
+UPTIME = "uptime"
 #: The kinds of order that lose something, by their plural, as a route has it.
 KINDS: dict[str, AnyKind] = {"patches": "patch", "reboots": "reboot", "rollbacks": "rollback"}
 
@@ -66,7 +71,15 @@ def place(context: Context, route: str) -> Found:
             text += f" That also stops {named(guests, 'running guest')}."
             if warning := _stay_off_warning(context, running):
                 text += f" {warning}"
-        yield Loss(code="uptime", text=text, names=[name, *guests], final=True)
+        yield Loss(code=UPTIME, text=text, names=[name, *guests], final=True)
+
+
+def rebooted_node(context: Context) -> tuple[Agent, bool] | None:
+    """Return the agent of the cluster's node that a reboot is for, and whether it is forced; None for other targets."""
+    request = context.body(RebootRequest)
+    agent = order_service.get_agent(context.tx, context.person, request.agent_id)
+    target = order_target.find(context.tx, agent, request.vmid, request.lxc_id)
+    return (agent, request.force) if target.vmid is None and agent.cluster_pk else None
 
 
 def place_batch(context: Context) -> Found:

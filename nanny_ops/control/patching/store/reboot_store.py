@@ -22,6 +22,13 @@ def open_on(tx: Tx, scope: str, target: str) -> StoredOrder | None:
     return None if row is None else StoredOrder(**row._mapping)
 
 
+def rebooting_node(tx: Tx, cluster_pk: str, now: datetime) -> str | None:
+    """Return the name of a cluster's node whose reboot has begun and may still be going on."""
+    chosen = (operations.c.kind == "reboot") & (operations.c.target == "host") & (operations.c.held_until > now)
+    query = select(agents.c.hostname).join(operations, agents.c.id == operations.c.agent_id)
+    return tx.connection.execute(query.where(chosen, agents.c.cluster_pk == cluster_pk).limit(1)).scalar()
+
+
 #: Acknowledged reboots without a proof; an agent that made a claim reports the end by itself, with a better proof.
 _UNCONFIRMED = (
     select(operations)

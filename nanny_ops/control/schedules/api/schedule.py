@@ -106,7 +106,7 @@ class ScheduleDefinition(ScheduleRequest):
         if not isinstance(given, dict) or not isinstance(given.get("policy", {}), dict):
             return given
         wanted = given.get("time") if given.get("careful") is None else given["careful"]
-        return careful.schedule(given) if wanted else given
+        return careful.schedule(given) if wanted else careful.plain_schedule(given)
 
 
 class Checked(NamedTuple):

@@ -16,11 +16,14 @@ from typing import Any, ClassVar
 from nanny_ops.errors import MachineError
 from nanny_ops.lab.lab import Lab, LabNode
 from nanny_ops.machine.dispatch.perform import perform
+from nanny_ops.machine.drain import reboot_check
+from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.interface import verbs
 from nanny_ops.machine.interface.verbs import JobPhase, JobResult, JobState
 from nanny_ops.machine.jobs.drain_job import drain
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.client import Client
+from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
 from nanny_ops.protocol.operation import Outcome
@@ -117,11 +120,11 @@ class SimulatedNode:
     def _run(self, job: verbs.Job, directory: Path) -> None:
         began = clock.now()
         if isinstance(job, verbs.DrainJob):
-            result = drain(directory, job, f"{self.node.bin_dir}{os.pathsep}{os.defpath}", access.connect)
+            result = drain(directory, job, self._path, access.connect)
         elif isinstance(job, verbs.ScriptJob) and job.vmid is None:
             result = self._patch(dry_run=job.dry_run)
         elif isinstance(job, verbs.RebootJob) and job.vmid is None:
-            result = self._reboot()
+            result = self._refusal(job) or self._reboot()
         else:
             result = JobResult(outcome=Outcome.REFUSED.value, reason=NOT_SIMULATED if job.vmid is None else ONLY_NODES)
         ended = clock.now()
@@ -160,6 +163,15 @@ class SimulatedNode:
             kernel=self.facts().kernel_version,
             processes_read=True,
         )
+
+    @property
+    def _path(self) -> str:
+        return f"{self.node.bin_dir}{os.pathsep}{os.defpath}"
+
+    def _refusal(self, job: verbs.RebootJob) -> JobResult | None:
+        environ = {"PATH": self._path}
+        objection = reboot_check.objection_to(job, ClusterAccess(Pvesh(environ=environ), environ))
+        return JobResult(outcome=Outcome.BLOCKED.value, reason=objection) if objection else None
 
     def _reboot(self) -> JobResult:
         """Take the node out of its cluster for a while; its guests stop, and those with ``onboot`` start again."""

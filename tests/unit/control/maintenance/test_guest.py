@@ -1,75 +1,30 @@
 """Seeded maintenances of random clusters: the control plane's steps and the node's drain jobs against the lab.
 
 At every rest, a guest that ran before runs and one that was stopped is stopped. Without a hidden fault, Proxmox VE
-refuses nothing. At the end each guest is at home, and each setting is as it was.
+refuses nothing. At the end each guest is at home, and each setting is as it was. No reboot takes data of Ceph
+offline, and a halt names each flag, mode and guest that it leaves.
 """
 
 import random
-from collections.abc import Callable
-from contextlib import closing
 from dataclasses import replace
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import pytest
 
-from nanny_ops.control.accounts.principal import HostAgent
-from nanny_ops.control.db.database import Database, Tx, sqlite_url
-from nanny_ops.control.orders import order_service
-from nanny_ops.control.orders.store import order_store
 from nanny_ops.errors import ProxmoxUnreachable
 from nanny_ops.lab.pve.state.availability import HaGroup, HaResource, HaRule
+from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.lab.pve.state.job import Replication
-from nanny_ops.machine.jobs.drain_job import execute
-from nanny_ops.protocol.drain import DrainResult, DrainSpec
 from nanny_ops.protocol.maintenance import Maintenance
-from tests.fakes.simulated_fleet import Job
 from tests.fakes.simulated_pve import HOOK, NODES, SimulatedPve
 from tests.support.tiers import seeds
-from tests.unit.control.batch_site import TEAM
-from tests.unit.control.maintenance.site import Nodes
-from tests.unit.control.sqlite_store import NOW, with_store
+from tests.unit.control.maintenance.lab_site import Site
 
 ALL: dict[str, Any] = {"restart_containers": True, "with_local_disks": True, "allow_downtime": True, "wait_seconds": 60}
 # Threads would share the simulated clock: while one waits for the CPU, the other would use up its deadlines.
 ALL["parallel"] = 1
 MIGRATIONS = ("vzmigrate", "qmigrate")
-
-
-class Site(Nodes):
-    """Nodes whose agents carry out their drain orders; ``before_job`` is called with the step of each order."""
-
-    def __init__(self, database: Database, now: datetime, pve: SimulatedPve) -> None:
-        super().__init__(database, now)
-        self.pve = pve
-        self.before_job: Callable[[str, str], None] = lambda _node, _step: None
-
-    def finish(self, tx: Tx, job: Job) -> None:
-        node, pve = job.machine.name, self.pve
-        self.before_job(node, job.order.request.get("action", job.kind))
-        if job.kind == "drain":
-            cancel, latest = pve.job(node) / "cancel", order_store.find(tx, job.order.id)
-            if latest and latest.status == "cancelled":
-                pve.before_request = lambda method, _path: cancel.touch() if method == "POST" else None
-            done = execute(pve.job(node), msgspec.convert(job.order.request, DrainSpec), pve.access(node))
-            cancel.unlink(missing_ok=True)
-            result = DrainResult(outcome=done.outcome, reason=done.reason, reading=done.reading, claim="c")
-            order_service.end(tx, HostAgent(node, TEAM, node), job.order.id, result, self.now)
-        else:
-            super().finish(tx, job)
-        pve.before_request = lambda _method, _path: None
-        if job.kind == "reboot" and job.machine.reboot_outcome != "not_rebooted":
-            pve.reboot(node)
-        pve.rounds(2)
-
-
-@pytest.fixture
-def site(tmp_path: Path) -> Any:
-    with closing(Database(sqlite_url(with_store(tmp_path)))) as database:
-        database.start()
-        yield Site(database, NOW, SimulatedPve(tmp_path))
 
 
 def add_guest(pve: SimulatedPve, rng: random.Random, vmid: int) -> None:
@@ -122,6 +77,7 @@ def settings(pve: SimulatedPve) -> object:
         {sid: (resource.wanted, resource.failback) for sid, resource in state.ha.items()},
         dict(state.ha_groups),
         set(state.ha_maintenance),
+        state.ceph and set(state.ceph.flags),
         {name: replace(job, last_try=0, last_sync=0) for name, job in state.replications.items()},  # a move runs it
     )
 
@@ -134,6 +90,9 @@ class Faults:
 
     def __call__(self, node: str, step: str) -> None:
         rng, pve = self.rng, self.site.pve
+        if self.left and pve.state.ceph and step == "reboot" and rng.random() < 0.5:
+            self.left -= 1
+            pve.state.ceph.dead.add(f"osd.{rng.randrange(6)}")
         if not self.left or rng.random() > (0.6 if step in ("evacuate", "restore") else 0.1):
             return
         self.left -= 1
@@ -156,6 +115,8 @@ class Faults:
                 pve.state.nodes[node].stopped = {"pvestatd"}
 
     def heal(self) -> None:
+        if ceph := self.site.pve.state.ceph:
+            ceph.dead.clear()
         for guest in self.site.pve.state.list_guests():
             guest.behaviour = replace(guest.behaviour, fails_on=set(), unreachable=set(), shutdown_seconds=0)
         for name in NODES:
@@ -188,6 +149,9 @@ def test_no_guest_is_left_down_or_left_running(site: Site, tmp_path: Path, seed:
     for vmid in range(200, 200 + rng.randint(3, 7)):
         add_guest(pve, rng, vmid)
     add_rules(pve, rng)
+    if seed % 4 > 0:
+        pve.state.ceph = Ceph(osds=6, osds_up=6, osds_in=6, start_seconds=30, recovery_seconds=10)
+    homes = {guest.vmid: guest.node for guest in pve.state.list_guests()}
     before, ran, faults = settings(pve), set(pve.running()), Faults(site, rng)
     if faulty := seed % 3 > 0:
         site.before_job = faults
@@ -195,7 +159,9 @@ def test_no_guest_is_left_down_or_left_running(site: Site, tmp_path: Path, seed:
     if rng.random() < 0.2 and "abort" in site.after(rng.randrange(60, 400)).actions:
         site.do("abort")
     for _ in range(12):
-        if (found := rest(site, ran)).state != "halted":
+        found = rest(site, ran)
+        site.judge(found, homes)
+        if found.state != "halted":
             break
         assert faulty or "Gate room" in found.reason, found.reason
         if rng.random() < 0.7:

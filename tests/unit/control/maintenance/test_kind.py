@@ -8,6 +8,7 @@ from nanny_ops.control.maintenance import kind as maintenance_kind
 from nanny_ops.control.orders import order_service
 from nanny_ops.errors import Conflict, NannyError
 from nanny_ops.protocol.drain import Gate
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import NodeStep
 from nanny_ops.protocol.patch import PatchRequest
 from tests.unit.control.batch_site import PERSON
@@ -44,7 +45,7 @@ def test_an_abort_that_cannot_bring_a_guest_home_halts_until_it_is_forced(nodes:
     nodes.database.write_now(lambda tx: order_service.cancel(tx, PERSON, nodes.key, nodes.now))
     assert nodes.after().state == "halted"
     nodes.do("abort", force=True)
-    assert "HA maintenance mode of pve1, and its guests: 100" in nodes.after().reason
+    assert "Guests of pve1 that are on pve2: 100." in drain_changes.left(nodes.after().nodes)
     with pytest.raises(Conflict, match="is aborted; you cannot resume it"):
         nodes.do("resume")
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nanny_ops.protocol.logic import careful, newer_fields
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.patch_report import Caution
 from tests.unit.control.maintenance.site import Nodes
@@ -20,6 +21,35 @@ def test_lost_service_halts_the_maintenance_only_with_halt_on_verdict(
     ended = nodes.after()
     levels = [node.verdict and node.verdict.level for node in ended.nodes]
     assert (nodes.begun(), levels) == (["pve1", "pve2"], ["degraded", "success"])
+
+
+@pytest.mark.safeguard
+def test_a_broken_node_is_not_rebooted_by_default(nodes: Nodes) -> None:
+    nodes.machines["pve1"].service_changes = [SOCKET]
+    nodes.patch("pve1", "pve2")
+    assert nodes.after().state == "halted"
+    assert nodes.changes() == ["evacuate", "apply"]
+
+
+@pytest.mark.safeguard
+def test_a_rollout_reboots_only_the_node_that_its_patch_has_left_working(nodes: Nodes) -> None:
+    nodes.machines["pve3"].service_changes = [SOCKET]
+    nodes.start(all=False, select={"kinds": ["host"], "agents": ["pve2", "pve3"]}, reboot="always")
+    nodes.run()
+    assert nodes.begun() == ["pve2", "pve3"]
+    assert nodes.begun("reboot") == ["pve2"]
+
+
+def test_a_client_sends_the_wish_to_go_on_after_a_broken_node() -> None:
+    assert newer_fields.to_create("/api/maintenances", {"halt_on": "outcome"}) == {"halt_on": "outcome"}
+
+
+@pytest.mark.parametrize(
+    ("given", "halt_on"),
+    [({}, None), ({"maintenance": {}}, "verdict"), ({"maintenance": {}, "halt_on": "outcome"}, "outcome")],
+)
+def test_a_plain_schedule_of_nodes_halts_on_the_verdict_unless_it_says_otherwise(given, halt_on) -> None:
+    assert careful.plain_schedule(given).get("halt_on") == halt_on
 
 
 LACKS_DRIVER = {"cautions": [Caution(code="next_boot", subject="r8125", text="The new kernel lacks r8125.")]}

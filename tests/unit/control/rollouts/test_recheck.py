@@ -25,7 +25,9 @@ def watched(sim: SimulatedFleet) -> None:
 
 
 def is_over(sim: SimulatedFleet, key: str) -> bool:
-    return sim.database.read_now(lambda tx: report_subject.is_over(tx, report_subject.get(tx, PERSON, key, sim.now)))
+    return sim.database.read_now(
+        lambda tx: report_subject.is_over(tx, report_subject.get(tx, PERSON, key, sim.now), sim.now)
+    )
 
 
 @pytest.mark.safeguard

@@ -33,7 +33,7 @@ def test_ceph_must_be_healthy_and_able_to_spare_the_node(node: Node) -> None:
         "2 of 3 OSDs": Ceph(osds_up=2),
         "cannot spare mon.0": Ceph(monitors=("0", "1")),
         "no majority": Ceph(monitors=("a", "b", "c", "d")),  # a and d are on this node
-        "cannot spare osd.0: unsafe to stop": Ceph(pools={"vms": (2, 2)}),
+        "vms (size 2, min_size 2)": Ceph(pools={"vms": (2, 2)}),
     }.items():
         assert text in reason(node, state)
 

@@ -4,11 +4,8 @@ import threading
 
 import pytest
 
-from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve.state.availability import HaResource
-from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.lab.pve.state.job import Replication
-from nanny_ops.machine.drain import gate
 from nanny_ops.machine.drain.gate import read_gates
 from tests.unit.machine.drain.node import Node
 
@@ -68,11 +65,3 @@ def test_gates_are_unknown_when_they_cannot_be_read(node: Node) -> None:
     node.lab.access.grants.clear()
     states = {gate.name: gate.state for gate in read_gates(node)}
     assert {states[name] for name in ("ha", "ceph", "tasks", "services")} == {"unknown"}
-
-
-def test_ceph_must_have_recovered_from_the_last_reboot(node: Node) -> None:
-    node.state.ceph = Ceph(flags={"noout"})
-    gate.require_node_spare(node)
-    node.state.ceph = Ceph(osds_up=2)
-    with pytest.raises(ProxmoxError, match=r"not safe for Ceph.*2 of 3 OSDs"):
-        gate.require_node_spare(node)

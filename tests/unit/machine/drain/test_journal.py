@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.drain.journal import HOME, NAME, NOOUT, Journal
+from nanny_ops.machine.drain.journal import HOME, NAME, Journal
+from nanny_ops.protocol.logic.drain_changes import NOOUT
 
 
 def test_entries_belong_to_one_maintenance(tmp_path: Path) -> None:

@@ -53,6 +53,9 @@ class Stage:
     def run(self, argv: list[str], **how: Any) -> ProcessResult:
         if argv[0] == "pvecm":
             return ProcessResult(argv=tuple(argv), exit_code=0, stdout=self.votes.encode(), stderr=b"")
+        if self.job.vmid is None and argv[:3] == ["pvesh", "get", "/cluster/status"]:
+            alone = b'[{"type": "node", "name": "pve1", "id": "node/pve1"}]'
+            return ProcessResult(argv=tuple(argv), exit_code=0, stdout=alone, stderr=b"")
         if argv[0] != "systemctl":
             return self.programs(argv, **how)
         self.asked.append(argv)

@@ -1,0 +1,67 @@
+"""The dry run of a node's reboot. The node answers, with the check that the reboot itself has to pass."""
+
+import asyncio
+from collections.abc import Callable
+from datetime import datetime, timedelta
+
+from msgspec import to_builtins
+
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.maintenance.drain import reading_of
+from nanny_ops.control.orders import lifecycle, order_service
+from nanny_ops.control.orders.order_kind import Draft
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.agents.feature import REBOOT_CHECK
+from nanny_ops.protocol.drain import DrainSpec
+from nanny_ops.protocol.logic import node_reboot
+from nanny_ops.protocol.operation import OPEN
+
+#: Seconds to wait for the answer, which is less than a client waits, and between two looks for it.
+TIMEOUT, POLL_INTERVAL = 25.0, 0.2
+UNKNOWN = "It is unknown whether the cluster can spare this node"
+
+
+async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, user_id: str, *, force: bool) -> str:
+    """Return the answer of a cluster's node. Raises Conflict if the node would refuse the reboot."""
+    if REBOOT_CHECK not in agent.features:
+        return f"{UNKNOWN}; its agent answers that from version 0.8.0 on."
+    if is_silent(agent, clock()):
+        return f"{UNKNOWN}; its agent is not responding."
+    placed = await database.write(lambda tx: place(tx, agent, user_id, clock()))
+    monotonic = asyncio.get_running_loop().time
+    until = monotonic() + TIMEOUT
+    while monotonic() < until:  # it polls, since another control plane may get the answer
+        found = await database.read(lambda tx: order_store.find(tx, placed.id))
+        if found is None or found.status not in OPEN:
+            break
+        await asyncio.sleep(POLL_INTERVAL)
+    return answer(await database.write(lambda tx: _end(tx, placed, clock())), agent, force=force)
+
+
+def place(tx: Tx, agent: Agent, user_id: str, now: datetime) -> StoredOrder:
+    """Order the check, which only reads."""
+    draft = Draft(target="host", spec=to_builtins(DrainSpec(action="reboot-check", maintenance_id="none")))
+    expires_at = now + timedelta(seconds=2 * TIMEOUT)
+    return lifecycle.create(tx, order_service.build("drain", agent, draft, user_id, expires_at, now))
+
+
+def answer(check: StoredOrder, agent: Agent, *, force: bool) -> str:
+    """Return what an ended check has found. Raises Conflict if the node would refuse the reboot."""
+    if (reading := reading_of(check)) is None:
+        return f"{UNKNOWN}. {check.reason}"
+    objection = node_reboot.objection(reading.gates)
+    if objection and not force:
+        advice = node_reboot.how_to_force(f"{agent.hostname} --host")
+        raise Conflict(f"The reboot of {agent.hostname} would be refused. {objection} {advice}")
+    return objection or "At present the reboot takes no data of Ceph offline, and HA would fence no other node."
+
+
+def _end(tx: Tx, placed: StoredOrder, now: datetime) -> StoredOrder:
+    order = order_store.get(tx, placed.id, None, [placed.team_id]) or placed
+    if order.status not in OPEN:
+        return order
+    return lifecycle.cancel(tx, order, f"The node has not answered within {TIMEOUT:.0f} s. {order.reason}".strip(), now)

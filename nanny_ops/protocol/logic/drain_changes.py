@@ -1,0 +1,64 @@
+"""The settings that a maintenance changes for a while, and the words for all that a stopped one has left."""
+
+from collections.abc import Iterable
+
+from nanny_ops.protocol.maintenance import MaintenanceNode
+
+NOOUT, HA_MODE = "noout", "ha-mode"
+#: Prefixes of a guest's ID: its option ``onboot`` is switched off; its HA resource is set to ``ignored``.
+ONBOOT, IGNORED = "onboot:", "ignored:"
+#: Prefixes of what is switched off in HA: the failback of a group or resource; an option of the scheduler.
+FAILBACK, REBALANCE = "failback:", "rebalance:"
+SETTINGS = {
+    NOOUT: "Ceph's flag noout",
+    HA_MODE: "the HA maintenance mode",
+    ONBOOT: "onboot off for guest {}",
+    IGNORED: "the HA state ignored of guest {}",
+    FAILBACK: "failback off for {}",
+    REBALANCE: "{} off",
+}
+
+
+def names(settings: Iterable[str]) -> list[str]:
+    """Return the words for settings."""
+    return [
+        text.format(setting.removeprefix(prefix))
+        for prefix, text in SETTINGS.items()
+        for setting in sorted(settings)
+        if setting.startswith(prefix)
+    ]
+
+
+def left(nodes: Iterable[MaintenanceNode]) -> list[str]:
+    """Return sentences on each setting and guest that is not as before the maintenance, by the node's last answer."""
+    return [sentence for node in nodes if node.drained for sentence in (*_settings(node), *_guests(node))]
+
+
+def _settings(node: MaintenanceNode) -> list[str]:
+    settings = node.changed_settings
+    if settings is None:
+        unknown = f"It is unknown which settings {node.name} has left changed."
+        return [f"{unknown} Check Ceph's flag noout and the HA maintenance mode.", *node.notes]
+    found = []
+    if NOOUT in settings:
+        found.append(
+            f"Ceph's flag noout was still set at the last answer of {node.name}, and keeps Ceph from rebuilding lost "
+            "copies; 'ceph osd unset noout' clears it."
+        )
+    if HA_MODE in settings:
+        found.append(f"{node.name} is still in HA maintenance mode.")
+    if others := names(set(settings) - {NOOUT, HA_MODE}):
+        found.append(f"Still changed for {node.name}: {', '.join(others)}.")
+    return found
+
+
+def _guests(node: MaintenanceNode) -> list[str]:
+    away: dict[str, list[str]] = {}
+    for guest in node.guests:
+        if guest.location not in ("", node.name):
+            away.setdefault(guest.location, []).append(str(guest.vmid))
+    found = [f"Guests of {node.name} that are on {place}: {', '.join(away[place])}." for place in sorted(away)]
+    moving = [str(guest.vmid) for guest in node.guests if guest.target and guest.location == node.name]
+    if moving and node.changed_settings is None:
+        found.append(f"Guests that may have left {node.name}: {', '.join(moving)}.")
+    return found

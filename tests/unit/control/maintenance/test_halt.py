@@ -1,0 +1,133 @@
+"""A halt lets Ceph heal, and the mails and the status name all that it leaves."""
+
+import pytest
+
+from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
+from nanny_ops.protocol.logic import drain_changes
+from tests.unit.control.maintenance.admin import Admin
+from tests.unit.control.maintenance.lab_site import Site
+from tests.unit.control.rollouts.test_verdict import SOCKET
+
+HA_MODE, AWAY = "pve1 is still in HA maintenance mode.", "Guests of pve1 that are on pve2: 200."
+
+
+@pytest.fixture
+def ceph(site: Site) -> Ceph:
+    """The OSDs 0 and 3 are on pve1, which has a VM under HA."""
+    site.pve.add(200, "qemu", ha=True)
+    site.pve.state.ceph = Ceph(osds=6, osds_up=6, osds_in=6, start_seconds=120, recovery_seconds=60)
+    return site.pve.state.ceph
+
+
+@pytest.mark.safeguard
+def test_noout_lasts_until_the_osds_are_up_and_the_next_node_waits_for_clean_groups(site: Site, ceph: Ceph) -> None:
+    unprotected = []
+
+    def look(_node: str, _step: str) -> None:
+        unprotected.extend(site.pve.ceph().down if "noout" not in ceph.flags else ())
+
+    site.before_job = look
+    site.patch("pve1", "pve2")
+    assert site.after().outcome == "ok"
+    assert site.begun("reboot") == ["pve1", "pve2"]
+    assert unprotected == []
+    assert site.pve.outages == []
+    assert ceph.flags == set()
+
+
+@pytest.mark.safeguard
+def test_ceph_heals_after_an_osd_has_not_started(site: Site, ceph: Ceph) -> None:
+    admin = Admin(site)
+    site.after_boot = lambda _node: ceph.dead.add("osd.3")
+    site.patch("pve1", wait_seconds=60)
+    assert site.after().state == "halted"
+    assert ceph.flags == set()
+    for text in (*admin.mails(), admin.status()):
+        assert "osd.3 (root=default,host=pve1) is down" in text
+        assert HA_MODE in text
+        assert AWAY in text
+        assert "noout" not in text
+        assert "mute" not in text
+    site.pve.time += DOWN_OUT_INTERVAL
+    assert site.pve.ceph().groups().keys() == {CLEAN}
+    site.do("resume")
+    assert site.after().outcome == "ok"
+
+
+@pytest.mark.safeguard
+def test_the_flag_of_an_admin_stays_and_an_abort_says_that_ceph_is_degraded(site: Site, ceph: Ceph) -> None:
+    ceph.flags.add("noout")
+    site.after_boot = lambda _node: ceph.dead.add("osd.3")
+    site.patch("pve1", wait_seconds=1)
+    assert drain_changes.left(site.after().nodes) == [HA_MODE, AWAY]
+    site.do("abort")
+    assert "osd.3" in site.after().reason
+    assert ceph.flags == {"noout"}
+
+
+@pytest.mark.safeguard
+def test_a_halt_before_the_reboot_clears_the_flag_and_a_resumption_sets_it_again(site: Site, ceph: Ceph) -> None:
+    site.machines["pve1"].service_changes, flags = [SOCKET], []
+    site.after_boot = lambda _node: flags.extend(ceph.flags)
+    site.patch("pve1")
+    assert drain_changes.left(site.after().nodes) == [HA_MODE, AWAY]
+    assert ceph.flags == set()
+    site.do("resume")
+    assert site.after().state == "completed"
+    assert flags == ["noout"]
+
+
+def test_the_flag_of_a_node_that_stays_down_is_named_until_the_node_is_back(site: Site, ceph: Ceph) -> None:
+    admin = Admin(site)
+    site.machines["pve1"].reboot_outcome = "timed_out"
+    site.after_boot = lambda node: site.later(0, lambda _tx: site.silent.add(node))
+    site.patch("pve1")
+    site.judge(site.after(), {200: "pve1"})
+    assert "'ceph osd unset noout'" in admin.mails()[-1].partition("NEEDS ATTENTION")[2]
+    assert "'ceph osd unset noout'" in admin.status()
+    site.silent.clear()
+    assert drain_changes.left(site.after().nodes) == [HA_MODE, AWAY]
+    assert ceph.flags == set()
+
+
+@pytest.mark.parametrize("step", ["confirm", "patch"])
+def test_a_forced_abort_blames_no_kernel_and_a_maintenance_without_updates_undoes_the_rest(
+    site: Site, ceph: Ceph, step: str
+) -> None:
+    admin = Admin(site)
+    site.machines["pve1"].service_changes = []
+    site.patch("pve1")
+    site.reach(step)
+    site.run(60 if step == "patch" else 0)
+    site.do("abort", force=True)
+    site.judge(site.after(), {200: "pve1"})
+    (mail,) = admin.mails()
+    assert "'ceph osd unset noout'" in mail
+    assert "kernel" not in mail
+    assert "failed" not in mail
+
+    site.machines["pve1"].packages, site.machines["pve1"].reboot_required = {}, False
+    site.patch("pve2", "pve1")
+    assert site.after().outcome == "ok"
+    assert ceph.flags == site.pve.state.ha_maintenance == set()
+
+
+@pytest.mark.parametrize(("reboot", "outcome"), [("if-required", "blocked"), ("never", "ok")])
+def test_a_pool_that_can_spare_no_copy_blocks_only_a_plan_with_a_reboot(site: Site, ceph: Ceph, reboot, outcome):
+    ceph.pools["vms"] = (2, 2)
+    site.patch("pve1", reboot=reboot)
+    ended = site.after()
+    assert ended.outcome == outcome
+    assert ("vms (size 2, min_size 2). Waiting cannot end this." in ended.reason) == (outcome == "blocked")
+
+
+def test_the_status_has_degraded_data_and_left_settings_but_no_harmless_warning(site: Site) -> None:
+    admin, crash = Admin(site), "RECENT_CRASH: 1 daemons have recently crashed"
+    ceph = {"health": "HEALTH_WARN", "checks": [crash], "osds": 6, "osds_up": 5, "osds_in": 5}
+    site.report("main", body={"ceph": ceph})
+    assert "Ceph" not in admin.status()
+    ceph |= {"checks": ["OSDMAP_FLAGS: noout flag(s) set"], "degraded_objects": 48}
+    mode = {"id": "lrm:pve3", "kind": "lrm", "node": "pve3", "status": "pve3 (maintenance mode, Sat Jan 31)"}
+    site.report("main", body={"ceph": ceph, "ha": [mode]})
+    for text in ("main is degraded", "main has the flag noout", "pve3 is in HA maintenance mode"):
+        assert text in admin.status()

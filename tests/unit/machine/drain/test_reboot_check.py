@@ -1,0 +1,124 @@
+"""The check before a node's reboot, for a single order and for one that nobody attends."""
+
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.lab.pve.state.ceph import Ceph
+from nanny_ops.machine.drain import reboot_check
+from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol.drain import DrainSpec
+from tests.fakes.simulated_pve import NODES, SimulatedPve
+from tests.unit.control.sqlite_store import NOW
+
+pytestmark = pytest.mark.safeguard
+SIX = {"osds": 6, "osds_up": 6, "osds_in": 6}
+
+
+def closed(pve: SimulatedPve, **terms: bool) -> str:
+    return " ".join(f"{gate.name} {gate.state}" for gate in reboot_check.closed_gates(pve.access(), **terms))
+
+
+def cluster_of(size: int, tmp_path: Path) -> SimulatedPve:
+    pve = SimulatedPve(tmp_path, "9.2")
+    for name in NODES[size:]:
+        del pve.state.nodes[name]
+    return pve
+
+
+def lose(pve: SimulatedPve, part: str) -> None:
+    def fail(_method: str, path: str) -> None:
+        if part in path:
+            raise ProxmoxUnreachable("No answer.")
+
+    pve.before_request = fail
+
+
+@pytest.mark.parametrize(
+    ("state", "single", "unattended"),
+    [
+        ({}, "", ""),
+        ({"dead": {"osd.0"}}, "", "ceph waiting"),  # its own: a reboot may be the cure
+        ({"dead": {"mon.pve1"}}, "", "ceph waiting"),
+        ({"flags": {"norebalance"}}, "", "ceph waiting"),
+        ({"dead": {"osd.5"}}, "ceph waiting", "ceph waiting"),
+        ({"dead": {"osd.5"}, "muted": {"OSD_DOWN", "PG_DEGRADED"}}, "ceph waiting", "ceph waiting"),
+        ({"dead": {"osd.5"}, "pools": {"vms": (3, 1)}}, "", "ceph waiting"),
+        ({"osds_up": 5, "osds_in": 5}, "", ""),
+        ({"dead": {"mon.pve3"}}, "ceph waiting", "ceph waiting"),
+        ({"monitors": ("a", "b")}, "ceph failed", "ceph failed"),
+        ({"monitors": ("a", "b", "c", "d")}, "ceph failed", "ceph failed"),
+        ({"pools": {"vms": (3, 2), "tight": (2, 2)}}, "ceph failed", "ceph failed"),
+        ({"metadata_servers": ("pve1", "pve2")}, "", ""),
+        ({"metadata_servers": ("pve2",)}, "", ""),
+        ({"metadata_servers": ("pve1", "pve2"), "dead": {"mds.pve2"}}, "ceph waiting", "ceph waiting"),
+        ({"metadata_servers": ("pve1",)}, "ceph failed", "ceph failed"),
+        ({"managers": ("a",), "dead": {"mgr.a"}}, "ceph unknown", "ceph unknown"),
+        ({"managers": ("a",), "dead": {"mgr.a"}, "osds": 0}, "", "ceph waiting"),
+        ({"dead": {"mon.pve2", "mon.pve3"}}, "ceph unknown", "ceph unknown"),
+    ],
+)
+def test_ceph_must_keep_its_data_online(tmp_path: Path, state: dict, single: str, unattended: str) -> None:
+    pve = cluster_of(3, tmp_path)
+    pve.state.ceph = Ceph(**SIX | state)
+    assert closed(pve) == single
+    assert closed(pve, keep_quorum=True) == unattended
+    pve.reboot("pve1")
+    assert single or not pve.outages
+
+
+@pytest.mark.parametrize(
+    ("size", "offline", "has_ha", "refused"),
+    [
+        (1, 0, True, []),
+        (2, 0, False, ["unattended"]),
+        (2, 0, True, ["single", "unattended", "loss allowed"]),
+        (3, 0, True, []),
+        (3, 1, False, ["unattended", "loss allowed"]),
+        (3, 1, True, ["single", "unattended", "loss allowed"]),
+        (3, 2, True, ["unattended", "loss allowed"]),  # it has no quorum to lose
+    ],
+)
+def test_no_other_node_may_be_fenced(tmp_path: Path, size: int, offline: int, has_ha: bool, refused: list) -> None:
+    pve = cluster_of(size, tmp_path)
+    pve.add(200, ha=has_ha)
+    for name in NODES[size - offline : size]:
+        pve.state.set_online(name, online=False)
+    answers = {
+        "single": closed(pve),
+        "unattended": closed(pve, keep_quorum=True),
+        "loss allowed": closed(pve, keep_quorum=True, allow_quorum_loss=True),
+    }
+    assert {way: answer for way, answer in answers.items() if answer} == dict.fromkeys(refused, "quorum waiting")
+
+
+def test_a_single_node_reboots_whatever_its_ceph_says(tmp_path: Path) -> None:
+    pve = cluster_of(1, tmp_path)
+    pve.state.ceph = Ceph(dead={"osd.0"})
+    assert closed(pve) == closed(pve, keep_quorum=True) == ""
+
+
+@pytest.mark.parametrize(("part", "answer"), [("ha/status", "quorum unknown"), ("cmd-safety", "ceph unknown")])
+def test_a_lost_answer_closes_its_gate(tmp_path: Path, part: str, answer: str) -> None:
+    pve = cluster_of(3, tmp_path)
+    pve.state.ceph = Ceph()
+    lose(pve, part)
+    assert closed(pve) == answer
+
+
+@pytest.mark.parametrize(("absent", "answer"), [("", "quorum unknown"), ("COROSYNC_CONF", ""), ("PVE_DATABASE", "")])
+def test_without_the_api_only_a_member_of_a_cluster_is_refused(tmp_path: Path, monkeypatch, absent, answer) -> None:
+    for name in ("COROSYNC_CONF", "PVE_DATABASE"):
+        monkeypatch.setattr(reboot_check, name, tmp_path / "absent" if name == absent else tmp_path)
+    pve = cluster_of(3, tmp_path)
+    lose(pve, "")
+    assert closed(pve) == answer
+    assert closed(pve, keep_quorum=True) == "quorum unknown"
+
+
+@pytest.mark.parametrize(("operation", "allowed"), [("reboot", ["reboot-check"]), ("drain", ["check", "start"])])
+def test_the_right_to_reboot_allows_its_dry_run_and_no_other_drain_order(operation: str, allowed: list) -> None:
+    policy = Policy(operations=frozenset({operation}))
+    specs = [DrainSpec(action=action, maintenance_id="m") for action in ("reboot-check", "check", "start")]
+    assert [spec.action for spec in specs if not policy.refuses_drain(spec, NOW)] == allowed
