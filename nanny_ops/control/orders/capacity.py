@@ -4,7 +4,6 @@ An order that may not start has to retry. The oldest goes first: older waiting o
 so that none starves; those whose own target is busy, or whose node is paused, do not.
 """
 
-import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -20,10 +19,9 @@ from nanny_ops.control.orders.order_kind import find
 from nanny_ops.control.orders.store import capacity_store, lease_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.pve.volume import DISK, VOLUME
 from nanny_ops.protocol.text.plural import counted
 
-DISK = re.compile(r"rootfs|(?:mp|scsi|virtio|sata|ide|efidisk|tpmstate|unused)\d+")
-VOLUME = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):")
 #: Seconds until a waiting order retries: for the first in the queue, for each further position, and at most. The
 #: maximum must be shorter than the time for which an order keeps its position.
 BASE_DELAY, DELAY_PER_ORDER, MAX_DELAY = 15, 3, 120

@@ -9,9 +9,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.protocol.agents.policy import JobToken
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, disk_size
+from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size
 
 #: How full a storage may be after the backup. On many nodes the only one for backups is the root file system, several
 #: guests are patched at once, and no backup is ever deleted for a new one.
@@ -71,6 +70,6 @@ def lack_status(storages: Mapping[str, Storage]) -> bool:
 
 def _size(config: Mapping[str, Any]) -> float:
     """Return the bytes that a backup may take: the size of the disks, or twice that of the last one if that is less."""
-    whole = sum(disk_size(str(value)) for key, value in config.items() if order_capacity.DISK.fullmatch(key))
+    whole = sum(disk_size(str(value)) for key, value in config.items() if DISK.fullmatch(key))
     last = 2 * (config.get("backup") or {}).get("last_size", 0)
     return max(float(MIN_FREE_BYTES), min(filter(None, (whole, last)), default=0))

@@ -56,6 +56,7 @@ from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch import PatchTerms
 from nanny_ops.protocol.pve import pending_changes
+from nanny_ops.protocol.pve.volume import storages_of
 from nanny_ops.protocol.text import times
 from nanny_ops.protocol.text.plural import counted
 
@@ -261,7 +262,7 @@ class Forecast:
 
     def _of_guest(self, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
         """Return the protection of a guest, and count its snapshot against the room of those that follow."""
-        used = filter(None, map(setting.storages.get, guest_disks.storages_of(guest.body)))
+        used = filter(None, map(setting.storages.get, storages_of(guest.body)))
         pools = {item.name: self._claims[guest.scope, "" if item.shared else item.node, item.name] for item in used}
         setting = replace(
             setting,

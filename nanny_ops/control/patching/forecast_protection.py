@@ -10,14 +10,22 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
-from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.patching import backup_storage, guest_disks
+from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS, JobToken
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
-from nanny_ops.protocol.pve.volume import MIN_FREE_BYTES, NO_SNAPSHOTS, backup_gap, bind_keys, can_skip_mounts
+from nanny_ops.protocol.pve.volume import (
+    MIN_FREE_BYTES,
+    NO_SNAPSHOTS,
+    VOLUME,
+    attached_disks,
+    backup_gap,
+    bind_keys,
+    can_skip_mounts,
+    storages_of,
+)
 from nanny_ops.protocol.snapshot import maker_of
 
 NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
@@ -126,8 +134,8 @@ def _snapshot(guest: GuestSetting) -> Shield:
     found = of_disks(guest.body, guest.storages, bind_snapshots=bool(guest.bind_snapshots))
     if found.kind == "none":
         return found
-    remarks, claims, disks = list(found.remarks), {}, guest_disks.of(guest.body).values()
-    for storage in filter(None, map(guest.storages.get, guest_disks.storages_of(guest.body))):
+    remarks, claims, disks = list(found.remarks), {}, attached_disks(guest.body).values()
+    for storage in filter(None, map(guest.storages.get, storages_of(guest.body))):
         needed = MIN_FREE_BYTES
         if setup := guest.setups.get(storage.name):
             claims[storage.name] = setup.snapshot_claim(guest.kind, disks, guest.zfs_claims)
@@ -151,12 +159,12 @@ def _snapshot(guest: GuestSetting) -> Shield:
 
 def of_disks(config: Mapping[str, Any], storages: Mapping[str, Storage], *, bind_snapshots: bool) -> Shield:
     """Return whether a guest's disks allow a snapshot on the storages of its node."""
-    disks = guest_disks.of(config)
+    disks = attached_disks(config)
     if bind_snapshots and can_skip_mounts(config):
         disks = {key: volume for key, volume in disks.items() if key not in bind_keys(config)}
     doubt, used = "" if disks else "Its disks are unknown.", {}
     for key, volume in disks.items():
-        if (found := order_capacity.VOLUME.match(volume)) is None:
+        if (found := VOLUME.match(volume)) is None:
             return Shield(gap=f"{key} is a bind mount or a device, which has no snapshots.")
         if (storage := storages.get(found[1])) is None:
             doubt = doubt or f"The type of the storage {found[1]} is unknown."

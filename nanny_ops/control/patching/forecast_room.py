@@ -12,6 +12,7 @@ from nanny_ops.control.patching import forecast_protection, guest_disks
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import HA_STANDSTILL, StorageSetup
+from nanny_ops.protocol.pve.volume import storages_of
 
 
 def obstacle(
@@ -25,7 +26,7 @@ def obstacle(
         )
     written = protection.system_storages(guest.kind, guest.body)
     setups, pools = guest_disks.setups(tx, guest), guest_disks.thin_pools(tx, guest)
-    for name in guest_disks.storages_of(guest.body):
+    for name in storages_of(guest.body):
         storage = storages.get(name)
         if storage and storage.total and storage.used is not None:
             setup = setups.get(name) or StorageSetup(name=name, type=storage.kind)

@@ -1,8 +1,7 @@
-"""A guest's disks, and what its node reports about the storages and the room for its snapshots and backups."""
+"""What a guest's node reports about the storages and the room for its snapshots and backups."""
 
 from collections.abc import Mapping
 from datetime import datetime
-from functools import lru_cache
 from typing import Any
 
 import msgspec
@@ -11,22 +10,11 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import data_source, usage
 from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest, Node
-from nanny_ops.control.orders import capacity as order_capacity
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.thin_pool import ThinPool
-
-
-def of(config: Mapping[str, Any]) -> dict[str, str]:
-    """Return the disks and mount points that a snapshot has to hold, by their keys."""
-    disks = {key: str(config[key]) for key in sorted(config) if config[key] and _is_attached(key)}
-    return {key: disk for key, disk in disks.items() if "media=cdrom" not in disk}
-
-
-def storages_of(config: Mapping[str, Any]) -> list[str]:
-    """Return the names of the storages that hold a guest's disks."""
-    return sorted({found[1] for disk in of(config).values() if (found := order_capacity.VOLUME.match(disk))})
+from nanny_ops.protocol.pve.volume import attached_disks, storages_of
 
 
 def setups(tx: Tx, guest: Guest) -> dict[str, StorageSetup]:
@@ -67,7 +55,7 @@ def stalls(tx: Tx, guest: Guest) -> dict[str, int]:
     """Return the bytes by storage for which a running VM stands still while a snapshot is made or removed."""
     if guest.kind != "qemu" or guest.status != "running":
         return {}
-    disks = of(guest.body).values()
+    disks = attached_disks(guest.body).values()
     return {setup.name: size for setup in setups_in_use(tx, guest) if (size := setup.stalling_bytes(disks))}
 
 
@@ -108,8 +96,3 @@ def temporary_copy(tx: Tx, guest: Guest, now: datetime) -> tuple[int, int]:
 
 def _node(tx: Tx, guest: Guest) -> Node | None:
     return tx.found(("nodes by name", guest.scope), lambda: inventory_store.nodes_of(tx, guest.scope)).get(guest.node)
-
-
-@lru_cache(maxsize=1024)
-def _is_attached(key: str) -> bool:
-    return order_capacity.DISK.fullmatch(key) is not None and not key.startswith("unused")

@@ -16,13 +16,14 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.maintenance import obstacle
-from nanny_ops.control.patching import backup_storage, forecast_protection, guest_disks, snapshot_retention
+from nanny_ops.control.patching import backup_storage, forecast_protection, snapshot_retention
 from nanny_ops.control.patching.store import prune_store
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.windows import occurrence
 from nanny_ops.protocol.maintenance import MaintenanceOptions
+from nanny_ops.protocol.pve.volume import storages_of
 from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 
 #: Coming maintenance windows that are compared; a day of the month meets most weekdays within a year.
@@ -180,5 +181,5 @@ def _is_held(tx: Tx, guest: Guest, options: MaintenanceOptions) -> bool:
     is_replicated = bool(guest.body.get("replication"))
     return any(
         not storage.shared and not obstacle.takes_snapshots_along(guest.kind, storage.kind, is_replicated=is_replicated)
-        for storage in filter(None, map(storages.get, guest_disks.storages_of(guest.body)))
+        for storage in filter(None, map(storages.get, storages_of(guest.body)))
     )
