@@ -12,7 +12,7 @@ from math import ceil, inf
 from typing import Any
 
 from nanny_ops.errors import GuestAgentForbids, GuestAgentOff, GuestAgentSilent, GuestStopped, ProxmoxError
-from nanny_ops.machine.proxmox import cluster, guest, node, usage, zfs
+from nanny_ops.machine.proxmox import cluster, guest, node, storage_server, usage, zfs
 from nanny_ops.machine.proxmox.permissions import Permissions
 from nanny_ops.machine.proxmox.row import with_fields
 from nanny_ops.protocol.pve.guest import is_agent_enabled
@@ -101,9 +101,10 @@ def _name_servers(get: Get, subject: Subject) -> dict[str, Any]:
 
 
 def _storages(get: Get, subject: Subject) -> dict[str, Any]:
-    """Read what the forecast of snapshots and backups needs beside the usage of storages."""
+    """Read what the forecast of snapshots and backups needs beside the usage of storages, and their servers."""
     rows = sorted(get("storage") or [], key=lambda row: str(row["storage"]))
     found: dict[str, Any] = {"storage_setups": [asdict(StorageSetup.of(row)) for row in rows]}
+    found["remote_storages"] = [asdict(storage) for storage in storage_server.remote_storages(rows)]
     with suppress(ProxmoxError):  # it fails while the default storage for backups is disabled or offline
         found["vzdump_tmpdir"] = bool(get(f"{subject.path}/vzdump/defaults").get("tmpdir"))
     if any(map(pool_name, rows)):

@@ -9,6 +9,9 @@ from nanny_ops.protocol.pve.measure import Amount, Count, Moment, Name, Real, Te
 from nanny_ops.protocol.pve.protection import StorageSetup
 from nanny_ops.protocol.pve.thin_pool import ThinPool
 
+#: Addresses of the server of a storage that are reported.
+MAX_ADDRESSES = 16
+
 
 @dataclass(frozen=True, kw_only=True)
 class Disk:
@@ -55,6 +58,19 @@ class Service:
 
 
 @dataclass(frozen=True, kw_only=True)
+class RemoteStorage:
+    """An enabled storage on a Backup Server, or on a server of NFS, CIFS or iSCSI."""
+
+    name: Name
+    #: The name or address in its configuration, without a port.
+    server: Word
+    #: The addresses of that server; null if its name could not be resolved.
+    addresses: Annotated[list[Word], MaxLen(MAX_ADDRESSES)] | None = None
+    takes_backups: bool = False
+    takes_disks: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
 class NodeFacts:
     """Further data of a node; null means unknown.
 
@@ -81,6 +97,7 @@ class NodeFacts:
     #: The addresses of the name servers that the node uses.
     name_servers: Annotated[list[Word], MaxLen(8)] | None = None
     storage_setups: Annotated[list[StorageSetup], MaxLen(1024)] | None = None
+    remote_storages: Annotated[list[RemoteStorage], MaxLen(1024)] | None = None
     #: Whether vzdump has a ``tmpdir`` for its temporary copies.
     vzdump_tmpdir: bool | None = None
     #: By VMID, the patterns of the ZFS snapshots that other tools keep making of a guest's disks.
