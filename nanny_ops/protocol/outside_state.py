@@ -6,6 +6,7 @@ from typing import Annotated
 
 from annotated_types import MaxLen
 
+from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.plural import first_of
 
 #: Files in each list of a report.
@@ -24,12 +25,14 @@ class OutsideState:
     unknown: Files = field(default_factory=list)
 
 
-def why_no_rollback(projects: Sequence[str], state: OutsideState | None) -> str:
+def why_no_rollback(projects: Sequence[str], state: OutsideState | None, served_storages: Sequence[str] = ()) -> str:
     """Return why a guest must not go back unattended; empty if it may.
 
     ``projects`` are the Compose projects with data outside the snapshot that have got new images.
     """
-    if projects:
+    if served_storages:
+        cause = f"it serves {named_storages(served_storages)}, where other guests could lose data"
+    elif projects:
         cause = f"the old images would meet newer data of {', '.join(projects)[:500]}"
     elif state is not None and state.changed:
         cause = f"the old programs would meet newer data outside the snapshot: {first_of(state.changed, 3)[:500]}"

@@ -120,6 +120,8 @@ class PatchRecord(PatchOptions):
     reboot: Literal["never", "if-required", "always"] = "never"
     #: That rollout's ``max_rollbacks`` if it searches on the guest. The agent only gives it back after a restore.
     search_rollbacks: int = 0
+    #: The storages that the guest serves. The job waits for backups to them, trusts none there, and does not roll back.
+    served_storages: list[str] = field(default_factory=list)
     #: The exceptions from which packages were added to ``exclude``.
     holds: list[Hold] = field(default_factory=list)
     #: Asks for the installed packages: the digest of the list that the control plane has, or ``none``.

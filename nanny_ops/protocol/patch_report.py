@@ -383,6 +383,10 @@ class PatchReport:
     outside_data: Annotated[list[Name], MaxLen(MAX_SERVICES)] = field(default_factory=list)
     #: The state on bind mounts and shares, as of the end of the job or its rollback; null if none was found.
     outside_state: OutsideState | None = None
+    #: The storages that the guest serves, as in its order; nothing rolls such a guest back by itself.
+    served_storages: Annotated[list[Name], MaxLen(1024)] = field(default_factory=list)
+    #: Why a reboot at the end of the job might have cut off a backup to one of them; else empty.
+    incoming_backup: Annotated[str, MaxLen(4096)] = ""
     #: The applications of the guest that have an updater, after the job; null if the job has not looked.
     updaters: Annotated[list[Updater], MaxLen(MAX_UPDATERS)] | None = None
     #: With ``run_updaters``: what happened to each of them.
@@ -462,8 +466,8 @@ class PatchReport:
         return [] if self.losses() or self.failed_packages() else self.applied_changes
 
     def why_no_rollback(self) -> str:
-        """Return why data outside the snapshot forbids an unattended rollback; empty if it does not."""
-        return why_no_rollback(self.outside_data, self.outside_state)
+        """Return why data outside the snapshot, or of other guests, forbids an unattended rollback; else empty."""
+        return why_no_rollback(self.outside_data, self.outside_state, self.served_storages)
 
     def snapshot_name(self) -> str | None:
         """Return the snapshot from before this job; empty if it has none any more, and None if it does not say."""

@@ -248,7 +248,8 @@ class PlannedTarget:
     has_regression: bool = False
     #: Whether it is left out for its ``doubt``, unless that has ended by its turn.
     is_left_out: bool = False
-    #: What its last check has warned of in its updates, such as the new major version of a runtime.
+    #: What its last check has warned of in its updates, such as the new major version of a runtime, and what
+    #: follows from ``served_storages``.
     cautions: list[str] = field(default_factory=list)
     #: Features that the rollout would use and its agent or script lacks or may not use: images, restart-services,
     #: updaters, versions, watch.
@@ -259,12 +260,19 @@ class PlannedTarget:
     applications: list[PlannedApplication] = field(default_factory=list)
     #: Whether it is a name server of other machines, and so is patched while no other target is.
     serves_dns: bool = False
+    #: The storages of Proxmox VE that it serves; it is then patched alone too, and not rolled back automatically.
+    served_storages: list[str] = field(default_factory=list)
     #: The guests whose services it uses, by its connections; within a ring they are patched before it.
     uses: list[str] = field(default_factory=list)
     #: The storages whose limits its patch counts against; one that is not shared as ``NODE/STORAGE``.
     storages: list[str] = field(default_factory=list)
     #: Whether the last run has not got to it, so that it goes first in its ring.
     was_missed: bool = False
+
+    @property
+    def goes_alone(self) -> bool:
+        """Return whether it is patched while no other target is."""
+        return self.serves_dns or bool(self.served_storages)
 
     @property
     def image_updates(self) -> list[str]:

@@ -337,6 +337,7 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
         keep_snapshot_hours=SNAPSHOT_HOURS if hours is None else hours,
         release_upgrade=record.release_upgrade,
         clone_only=record.clone_only,
+        served_storages=record.served_storages,
         downgrade=record.downgrade,
         **{name: getattr(record, name) for name in FROM_ORDER},
     )

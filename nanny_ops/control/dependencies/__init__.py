@@ -1,1 +1,1 @@
-"""Which guests need which others: the name servers, and the servers that connections have shown."""
+"""Which guests need which others: the servers of names and storages, and those that connections have shown."""

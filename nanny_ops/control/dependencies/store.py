@@ -1,14 +1,17 @@
-"""The name servers that a team's guests and nodes are set to use, and the links between its guests."""
+"""The name servers and storages that a team's guests and nodes are set to use, and the links between its guests."""
 
 from collections import Counter
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
+import msgspec
 from sqlalchemy import Text, bindparam, or_, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests, nodes
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.protocol.pve.node import RemoteStorage
 
 #: The key in the body of a patch status. That row follows its guest, and a new guest with the VMID does not get it.
 KEY = "links"
@@ -18,6 +21,7 @@ _OF_GUESTS = select(guests.c.body["nameserver"].as_string().label("nameserver"))
     guests.c.team_id == _TEAM, guests.c.gone_at.is_(None)
 )
 _OF_NODES = select(nodes.c.body["name_servers"]).where(nodes.c.team_id == _TEAM, nodes.c.gone_at.is_(None))
+_REMOTE = select(nodes.c.body["remote_storages"]).where(nodes.c.scope == bindparam("scope"), nodes.c.gone_at.is_(None))
 _LINKS = select(upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(
     upkeep.c.team_id == _TEAM, upkeep.c.body[(KEY, 0, "guest_id")].as_string().is_not(None)
 )
@@ -59,3 +63,16 @@ def name_servers_of_guests(tx: Tx, team_id: str) -> Counter[str]:
 def name_servers_of_nodes(tx: Tx, team_id: str) -> list[list[str]]:
     """Return the name servers of each node that has reported them; containers without the option use these too."""
     return [servers for servers in tx.connection.execute(_OF_NODES, {"team": team_id}).scalars() if servers]
+
+
+def remote_storages(tx: Tx, scope: str) -> list[RemoteStorage]:
+    """Return the storages with a server that the nodes of a scope report; equal reports count once."""
+    reports = tx.connection.execute(_REMOTE, {"scope": scope}).scalars()
+    distinct = {str(row): row for rows in reports for row in rows or ()}
+    return msgspec.convert(list(distinct.values()), list[RemoteStorage])
+
+
+def guests_of(tx: Tx, team_id: str, scope: str) -> list[Guest]:
+    """Return the guests of a scope with their configurations."""
+    query = select(guests).where(_IS_PRESENT, guests.c.scope == scope).order_by(guests.c.vmid)
+    return [Guest(**row._mapping) for row in tx.connection.execute(query, {"team": team_id})]

@@ -7,6 +7,7 @@ from datetime import datetime
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
@@ -20,6 +21,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFa
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
 from nanny_ops.protocol.probe import STATELESS
+from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 
@@ -48,7 +50,8 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
         return replace(listed, refusal=error.message)
-    return replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings, notes=_effects(found))
+    notes = _effects(found, storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages)
+    return replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings, notes=notes)
 
 
 def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Settings, now: datetime) -> Prepared:
@@ -142,7 +145,7 @@ def _to_try(
     return found[:MAX_TRIES]
 
 
-def _effects(found: Prepared) -> list[str]:
+def _effects(found: Prepared, served: list[str]) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
     if spec.search:
         return [
@@ -154,6 +157,8 @@ def _effects(found: Prepared) -> list[str]:
         return ["None of these updates is installed, so nothing is changed."]
     if spec.options.protect == "none":
         way_back = "A host has no snapshot, so it is not rolled back if it gets worse."
+    elif served:
+        way_back = f"The guest serves {named_storages(served)}, so it is not rolled back if it gets worse."
     elif spec.options.rollback == "never":
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:

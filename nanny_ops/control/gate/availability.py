@@ -1,7 +1,7 @@
 """Whether a host or guest may go down now: its services keep their other members, and its cluster keeps quorum.
 
 A target counts as down while it is patched or rebooted, since packages restart services. The guests of a rebooting node
-count as down. Unknown counts as down. A guest that serves DNS goes down alone, since the others need it to patch.
+count as down. Unknown counts as down. A guest that serves DNS or a storage goes down alone, since the others need it.
 Guests that depend on each other take turns.
 """
 
@@ -16,8 +16,10 @@ from typing import Literal
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.dependencies.graph import Graph
 from nanny_ops.control.dependencies.name_server import NameServers
+from nanny_ops.control.dependencies.storage_server import Served
 from nanny_ops.control.fleet import guest_status
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store.patch_status_store import host_key
@@ -30,6 +32,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
@@ -85,6 +88,7 @@ class Availability:
         self._by_service: dict[str, dict[str, list[Candidate]]] = {}
         self._services: dict[Place, list[str]] = {}
         self._name_servers = NameServers(tx, team_id)
+        self._served: dict[Place, Served] = {}
 
     @cached_property
     def dependencies(self) -> Graph:
@@ -150,6 +154,19 @@ class Availability:
         """Return whether a guest is a name server of other machines."""
         return self._name_servers.includes(machine)
 
+    def served_by(self, machine: Candidate) -> Served:
+        """Return the storages that a guest serves, and the running guests with disks on them."""
+        if machine.place not in self._served:
+            vmid = machine.guest.vmid if machine.guest else None
+            self._served[machine.place] = storage_server.served_by(self.tx, machine.place[0], vmid)
+        return self._served[machine.place]
+
+    def shared_service(self, machine: Candidate) -> str:
+        """Name what a guest serves to all others, for which it goes down alone; empty if there is nothing."""
+        if storages := self.served_by(machine).storages:
+            return named_storages(storages)
+        return "DNS" if self.serves_dns(machine) else ""
+
     def is_off(self, machine: Candidate) -> bool:
         """Return whether a guest is stopped, and nothing is at work that may start it again."""
         if self.down_reason(machine) != "stopped" or machine.place[0] in self._in_maintenance:
@@ -167,8 +184,8 @@ class Availability:
             yield from self.reboot_objections(machine)
         for other in affected:
             yield from self.service_objections(other)
-        if reason := self._dns_reason(machine, affected):
-            yield Objection(Rule.NAME_SERVER, reason)
+        if reason := self._alone_reason(machine, affected):
+            yield Objection(Rule.SHARED_SERVER, reason)
         yield from self._dependency_objections(machine, affected)
 
     def maintenance_objections(self, machine: Candidate, cluster: str = "its cluster") -> Iterator[Objection]:
@@ -180,8 +197,11 @@ class Availability:
             yield Objection(Rule.MAINTENANCE, f"A node of {cluster} is in maintenance.")
 
     def reboot_objections(self, machine: Candidate) -> Iterator[Objection]:
-        """Yield why a host cannot be rebooted without the loss of a service or of quorum; nothing for a guest."""
+        """Yield why a reboot would cost other guests their disks, or that of a host a service or quorum."""
         if machine.guest is not None:
+            if why := self.served_by(machine).why_it_must_run:
+                advice = f"Its reboot is left to you: shut those down, and run 'nanny-ops reboot {machine.guest.vmid}'."
+                yield Objection(Rule.UNSAFE_REBOOT, f"{why} {advice}")
             return
         if both := self.find_service_pair(self._affected(machine, "reboot")):
             yield Objection(Rule.UNSAFE_REBOOT, f"A reboot would stop both {both}; use 'nanny-ops node patch'.")
@@ -249,10 +269,10 @@ class Availability:
                 if server and patch_verdict.read(target.verdict).reason(*_OUTAGE):
                     yield Objection(Rule.SERVER_BROKEN, f"It uses {server.name}, which is broken since its patch.")
 
-    def _dns_reason(self, machine: Candidate, affected: Sequence[Candidate]) -> str:
-        """Return why a step must wait so that a name server is down alone; ``affected`` is what the step takes down.
+    def _alone_reason(self, machine: Candidate, affected: Sequence[Candidate]) -> str:
+        """Return why a step must wait so that a shared server is down alone; ``affected`` is what it takes down.
 
-        Only steps that are under way are waited for, and those wait for no other, so nothing can deadlock. The name
+        Only steps that are under way are waited for, and those wait for no other, so nothing can deadlock. The
         server gets its turn at the latest when the rest of its ring or batch has ended.
         """
         own = {machine.place, *(one.place for one in affected)}
@@ -263,11 +283,11 @@ class Availability:
             return ""
         for other in busy:
             for down in self._affected(other, others[other.place]):
-                if self.serves_dns(down):
-                    return f"{down.name} serves DNS, and is being patched or rebooted."
+                if service := self.shared_service(down):
+                    return f"{down.name} serves {service}, and is being patched or rebooted."
         for down in affected:
-            if self.serves_dns(down):
-                return f"{down.name} serves DNS, and goes down only while no other target is patched."
+            if service := self.shared_service(down):
+                return f"{down.name} serves {service}, and goes down only while no other target is patched."
         return ""
 
     def _quorum_objection(self, host: Candidate) -> Objection | None:

@@ -81,7 +81,7 @@ class PatchGate:
         cluster = self.fleet.scope(machine.place[0]).cluster
         if machine.guest is None and cluster is not None and cluster.size > 1:
             return False
-        return not (self.fleet.serves_dns(machine) or self.doubt(machine))
+        return not (self.fleet.shared_service(machine) or self.doubt(machine))
 
     def _reasons(self, objections: Iterable[Objection], answers: Collection[Answer]) -> Iterator[str]:
         return (objection.reason for objection in objections if objection.answer(self._way) in answers)

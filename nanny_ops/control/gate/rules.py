@@ -18,8 +18,8 @@ class Rule(Enum):
     NODE_BUSY = auto()
     PARTNER_BUSY = auto()
     HA_GROUP_BUSY = auto()
-    #: A name server is patched or rebooted, or the target is one while another target is.
-    NAME_SERVER = auto()
+    #: The server of DNS or of a storage is patched or rebooted, or the target is one while another target is.
+    SHARED_SERVER = auto()
     #: A guest that it depends on, or that depends on it, is patched or rebooted.
     DEPENDENCY_BUSY = auto()
     #: A rollout that has not ended has left the target's database, broker or file server broken.
@@ -35,7 +35,7 @@ class Rule(Enum):
     UPGRADE_AWAITS_REPAIR = auto()
     #: The reboot of a node would cost quorum at present.
     QUORUM = auto()
-    #: The reboot of a node would always cost quorum, or a service.
+    #: The reboot of a node would always cost quorum or a service, or that of a guest the disks of others.
     UNSAFE_REBOOT = auto()
     #: An earlier patch has left the target broken, or it is rolled back whatever is held.
     NEEDS_REPAIR = auto()
@@ -77,7 +77,7 @@ GO, WARN, WAIT, WAIT_BRIEFLY, LEAVE_OUT = Answer.GO, Answer.WARN, Answer.WAIT, A
 TABLE: dict[Rule, Row] = {
     Rule.NODE_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.PARTNER_BUSY: Row(WAIT, WAIT, WAIT),
-    Rule.NAME_SERVER: Row(WAIT, WAIT, WAIT),
+    Rule.SHARED_SERVER: Row(WAIT, WAIT, WAIT),
     Rule.DEPENDENCY_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.SERVER_BROKEN: Row(WAIT_BRIEFLY, WAIT_BRIEFLY, GO),
     Rule.MAINTENANCE: Row(WAIT, WAIT, WAIT),

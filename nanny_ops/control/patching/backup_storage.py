@@ -1,29 +1,40 @@
 """The storage for a guest's backup, where an order leaves the choice to the control plane."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet.store import storage_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.protocol.agents.policy import JobToken
+from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size
 
 #: How full a storage may be after the backup. On many nodes the only one for backups is the root file system, several
 #: guests are patched at once, and no backup is ever deleted for a new one.
 FULLEST = 0.8
+NO_OTHER_FITS = "It is not backed up into itself, and no other storage of its node takes backups and has room for one."
 NONE_FITS = "No storage of its node takes backups and has room for one; add one, or name one as the backup storage."
 
 
-def of_guest(tx: Tx, agent: Agent, guest: Guest | None) -> str:
-    """Return the storage for the backup of a guest; empty for a host, or if none fits."""
-    if guest is None:
-        return ""
+def of_guest(tx: Tx, agent: Agent, guest: Guest | None, wanted: str) -> str:
+    """Return the storage for the backup of a guest whose order names ``wanted``; empty if none fits."""
+    if guest is None or not wanted:
+        return "" if wanted == ANY_STORAGE else wanted
+    served = storage_server.served_by(tx, guest.scope, guest.vmid).storages
+    if not is_left_open(wanted, served):
+        return wanted
     rules = policies.get_policy(tx, agent)
-    return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None)
+    return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None, served)
+
+
+def is_left_open(wanted: str, served: Collection[str]) -> bool:
+    """Return whether the storage has to be chosen; a guest is never backed up to one that it serves."""
+    return wanted == ANY_STORAGE or wanted in served
 
 
 def on_node(tx: Tx, guest: Guest) -> dict[str, Storage]:
@@ -39,7 +50,9 @@ def by_node(tx: Tx, scope: str) -> dict[str, dict[str, Storage]]:
     return found
 
 
-def choose(config: Mapping[str, Any], storages: Mapping[str, Storage], token: JobToken | None) -> str:
+def choose(
+    config: Mapping[str, Any], storages: Mapping[str, Storage], token: JobToken | None, served: Collection[str] = ()
+) -> str:
     """Return the storage of the guest's last backup, else a Backup Server, else the emptiest; empty if none fits."""
     last, needed = (config.get("backup") or {}).get("last_volume", "").partition(":")[0], _size(config)
 
@@ -53,6 +66,7 @@ def choose(config: Mapping[str, Any], storages: Mapping[str, Storage], token: Jo
         return allowed, storage.name == last, storage.kind == "pbs", room(storage), is_apart, storage.name
 
     usable = [storage for storage in storages.values() if "backup" in storage.content.split(",")]
+    usable = [storage for storage in usable if storage.name not in served]
     # Without figures any storage is better than no backup; the job still refuses one that is offline or full.
     if not lack_status(storages):
         usable = [storage for storage in usable if storage.status == "available" and room(storage) >= needed]

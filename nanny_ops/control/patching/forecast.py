@@ -19,6 +19,7 @@ from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store import policy_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import left_alone, missing_agent
 from nanny_ops.control.fleet.selection import Candidate, read_ahead
 from nanny_ops.control.fleet.store import proxmox_store, storage_store
@@ -30,6 +31,7 @@ from nanny_ops.control.patching import (
     image,
     package_pattern,
     script_support,
+    served_storages,
     snapshot_retention,
     updater,
 )
@@ -121,7 +123,8 @@ class Forecast:
         """Return each warning once, after the names of its targets.
 
         ``refusals`` adds why a target would get no order, for callers that draft none themselves.
-        ``backups`` adds why a guest gets a backup in place of a snapshot, for callers that show no protection.
+        ``backups`` adds why a guest gets a backup in place of a snapshot, and which guest serves a storage, for callers
+        that show no plan.
         """
         names: dict[str, list[str]] = defaultdict(list)
         for machine in self._without_left_alone() if refusals else self._machines:
@@ -134,6 +137,10 @@ class Forecast:
             is_instead = outlook.protection == "backup" and self._work.terms.protect == "prefer-snapshot"
             if backups and is_instead and outlook.own_gap:
                 names[f"{outlook.own_gap} {BACKUP_INSTEAD}"].append(machine.name)
+            if backups and machine.guest and self._work.terms.mode == "apply":
+                served = storage_server.served_by(self._tx, machine.guest.scope, machine.guest.vmid)
+                for text in served_storages.describe(served, self._work.terms, machine.agent, reboots=False):
+                    names[text].append(machine.name)
         return warning_lines(names)
 
     def _without_left_alone(self) -> Sequence[Candidate]:
@@ -164,6 +171,7 @@ class Forecast:
             shield.gap,
             [
                 *of_node,
+                *self._of_served_storages(guest, agent),
                 *shield.remarks,
                 *self._of_pending_changes(guest, shield),
                 *self._of_updates(machine, agent),
@@ -188,6 +196,10 @@ class Forecast:
         if machine.guest is None or (self._work.terms.mode == "dry-run" and "reboot" not in self._work.kinds):
             return None
         return proxmox_store.known_guest(self._tx, machine.guest.scope, machine.guest.vmid)
+
+    def _of_served_storages(self, guest: proxmox_store.Guest | None, agent: Agent) -> Iterator[str]:
+        if guest is not None and self._work.terms.mode == "apply":
+            yield from served_storages.warnings(self._tx, agent, guest)
 
     def _of_pending_changes(self, guest: proxmox_store.Guest | None, shield: Shield) -> Iterator[str]:
         effects = ["a reboot applies them"] if "reboot" in self._work.kinds else []
@@ -273,6 +285,7 @@ class Forecast:
             snapshot_series=guest_disks.snapshot_series(self._tx, guest),
             zfs_claims=guest_disks.zfs_claims(self._tx, guest),
             temporary_copy=guest_disks.temporary_copy(self._tx, guest, self._now),
+            served=storage_server.served_by(self._tx, guest.scope, guest.vmid).storages,
             claimed={
                 name: sum(pool[vmid] for vmid in takewhile(lambda other: other != guest.vmid, pool))
                 for name, pool in pools.items()

@@ -12,7 +12,6 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS, JobToken
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
@@ -31,6 +30,7 @@ from nanny_ops.protocol.snapshot import maker_of
 NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
 FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
+NO_BACKUP_OUTSIDE = "No recent backup outside the guest itself is known, and it has no other storage for a new one."
 FREE_ROOM = "It has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their room."
 UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
 
@@ -73,13 +73,16 @@ class GuestSetting:
     temporary_copy: tuple[int, int] = (0, 0)
     #: The bytes that the snapshots of the guests before it may claim, by storage.
     claimed: Mapping[str, int] = field(default_factory=dict)
+    #: The storages that the guest itself serves.
+    served: Sequence[str] = ()
 
 
 def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
     """Return what the job of an order with a protection will achieve."""
-    is_left_open = options.backup_storage == ANY_STORAGE
+    is_left_open = backup_storage.is_left_open(options.backup_storage, guest.served)
     if is_left_open:
-        options = replace(options, backup_storage=backup_storage.choose(guest.body, guest.storages, guest.token))
+        chosen = backup_storage.choose(guest.body, guest.storages, guest.token, guest.served)
+        options = replace(options, backup_storage=chosen)
     if options.protect == "require-backup":
         own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
     else:
@@ -114,7 +117,8 @@ def _expected(options: PatchOptions, guest: GuestSetting, now: datetime, *, is_l
         return found
     found = replace(found, remarks=[])
     if preferred and is_left_open and not options.backup_storage and guest.token.state != "missing":
-        found = replace(found, gap=f"{found.gap} {backup_storage.NONE_FITS}")
+        why = backup_storage.NO_OTHER_FITS if guest.served else backup_storage.NONE_FITS
+        found = replace(found, gap=f"{found.gap} {why}")
     return replace(found, gap=f"{found.gap} {UNPROTECTED if preferred else NOT_PATCHED}")
 
 
@@ -190,11 +194,14 @@ def _backup(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield
         return Shield("backup", backup_gap(guest.body))
     if options.backup_storage:
         return _new_backup(guest, options.backup_storage)
-    return Shield("backup", NO_BACKUP)
+    return Shield(gap=NO_BACKUP_OUTSIDE) if guest.served else Shield("backup", NO_BACKUP)
 
 
 def _has_recent(options: PatchOptions, guest: GuestSetting, now: datetime) -> bool:
-    age: float = now.timestamp() - (guest.body.get("backup") or {}).get("last_at", 0)
+    last = guest.body.get("backup") or {}
+    if last.get("last_volume", "").partition(":")[0] in guest.served:
+        return False
+    age: float = now.timestamp() - last.get("last_at", 0)
     return bool(options.backup_max_age_hours) and age <= options.backup_max_age_hours * 3600
 
 

@@ -43,6 +43,7 @@ from nanny_ops.control.patching import (
     repair_wait,
     scheduled_scan,
     script_support,
+    served_storages,
     snapshot_retention,
     status_update,
     updater,
@@ -67,7 +68,6 @@ from nanny_ops.protocol import patch_report, rehearsal
 from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
 from nanny_ops.protocol.patch import (
     DEFAULT_EXPIRY,
@@ -124,12 +124,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             request = cve.restrict(tx, request, key, now)
         if request.as_shown:
             request = preview.apply_dry_run(tx, person, request, target.name, held)
-        if request.backup_storage == ANY_STORAGE:
-            request = replace(request, backup_storage=backup_storage.of_guest(tx, agent, target.guest))
+        storage = backup_storage.of_guest(tx, agent, target.guest, request.backup_storage)
         _refuse_held([*request.only, *request.include_held], held)
         script, is_guess = _choose_script(tx, agent, target, request)
         script, node_script = _for_node(tx, agent, target, script)
         spec = replace(_spec_of(request, held), node_script=node_script, guesses_system=is_guess)
+        spec = served_storages.apply(tx, replace(spec, backup_storage=storage), agent, target.guest)
         spec = _for_script(tx, spec, agent, script, key)
         spec = _with_expected_protection(tx, spec, agent, target)
         spec = _with_checks(tx, spec, person, agent, key, now)
@@ -172,6 +172,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             regression_check=spec.regression_check,
             reboot=spec.reboot,
             search_rollbacks=spec.search_rollbacks,
+            served_storages=spec.served_storages,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
             restart_also=spec.restart_also,
@@ -244,6 +245,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             return order, refusal
         agent = agent_store.find(tx, order.agent_id) if patch_downgrade.is_downgrade(order) else None
         if agent is not None and (refusal := patch_downgrade.refusal_by(agent)):
+            return order, refusal
+        spec = order.request_as(PatchSpec)
+        agent = agent_store.find(tx, order.agent_id) if spec.served_storages else None
+        if agent is not None and (refusal := served_storages.refusal_by(agent, spec)):
             return order, refusal
         if amends and order.parent_id is None and not patch_upgrade.is_upgrade(order):
             order = withholding.refresh(tx, order, now)

@@ -341,7 +341,8 @@ def _clean_report(report: PatchReport, order: StoredOrder) -> dict[str, Any]:
         else package
         for package in report.left
     ]
-    cleaned: dict[str, Any] = _cleaned(asdict(replace(report, left=kept_back.explained(left))))
+    served = order.request_as(PatchSpec).served_storages
+    cleaned: dict[str, Any] = _cleaned(asdict(replace(report, left=kept_back.explained(left), served_storages=served)))
     for stored, saved in zip(cleaned["evidence"], report.evidence, strict=True):
         stored["text"] = _cleaned_lines(saved.text)
     for stored, hook in zip(cleaned["hooks"], report.hooks, strict=True):

@@ -26,7 +26,7 @@ from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import guest_disks, repair_wait, status_update
+from nanny_ops.control.patching import guest_disks, repair_wait, served_storages, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching.failure import downgrade_offer, undone_patch
 from nanny_ops.control.patching.store import patch_store, prune_store
@@ -244,7 +244,7 @@ def _effects(guest: Guest) -> list[str]:
 
 
 def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
-    warnings = []
+    warnings = list(served_storages.rollback_warnings(tx, guest))
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, (guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(

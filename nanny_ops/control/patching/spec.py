@@ -73,6 +73,7 @@ class PatchSpec(PatchOptions):
     regression_check: RegressionOrder | None = None
     reboot: Literal["never", "if-required", "always"] = "never"
     search_rollbacks: int = 0
+    served_storages: list[str] = field(default_factory=list)
     #: Whether it is a later look of its rollout at a target that has passed.
     is_recheck: bool = False
     #: That look may restart the services of a lost function if it begins before this Unix time, its window's end.

@@ -8,6 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import own_machine
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.store import patch_status_store
@@ -21,6 +22,7 @@ from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.policy import how_to_allow_order
 from nanny_ops.protocol.logic import next_release
 from nanny_ops.protocol.patch_order import Protect
+from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.readiness import CHECKS, ReadinessReport
 from nanny_ops.protocol.release_upgrade import NO_SNAPSHOT, OPERATION, ReleaseUpgrade, ReleaseUpgradeRequest
 from nanny_ops.protocol.text.clock import stamp
@@ -63,7 +65,9 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
             raise ValidationFailed(
                 f"overrides: there is no check {name!r}; use {', '.join(CHECKS)}.", field="overrides"
             )
-    _require_possible(tx, agent, order_target.find(tx, agent, request.vmid), now)
+    target = order_target.find(tx, agent, request.vmid)
+    _require_possible(tx, agent, target, now)
+    _spare_storages(storage_server.served_by(tx, agent.cluster_pk or agent.id, target.vmid), request)
     if request.wait_for_repair_seconds:
         _require_wait(agent, request)
     own = {field.name for field in fields(ReleaseUpgrade)}
@@ -77,6 +81,17 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
     spec = {**order.request, "release_upgrade": asdict(upgrade)}
     order = replace(order, request=spec, request_key=idempotency.name, request_digest=idempotency.digest)
     return lifecycle.create(tx, order), True
+
+
+def _spare_storages(served: storage_server.Served, request: ReleaseUpgradeRequest) -> None:
+    """Raise Conflict if the reboot of an upgrade, or the rollback that it promises, would harm other guests."""
+    if why := served.why_it_must_run:
+        raise Conflict(f"An upgrade reboots the guest. {why} Shut those down first.")
+    if served.storages and request.rollback != "never":
+        raise Conflict(
+            f"The guest serves {named_storages(served.storages)}, so a failed upgrade cannot be rolled back "
+            "automatically. To accept that, order it with '--rollback never'."
+        )
 
 
 def _require_wait(agent: Agent, request: ReleaseUpgradeRequest) -> None:

@@ -15,7 +15,7 @@ TAG, PRODUCTION = "canary", frozenset({"prod", "production"})
 TAGGED = f"The tag {TAG} chose it."
 SPARE = "It has updates, and is neither tagged prod nor under HA."
 NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
-ONLY_DNS = f"It serves DNS, but no other target with updates fits; to choose one yourself, tag it {TAG}."
+ONLY_SERVER = f"It serves {{}}, but no other target with updates fits; to choose one yourself, tag it {TAG}."
 NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
 NO_FIT = "It has no known updates, but no target that has some is fit to go first."
 
@@ -42,9 +42,9 @@ def choose(
         plan = plans[target.place]
         tried = sum(wanted[package.name] for package in plan.packages or ())
         is_safe, vmid = plan.protection == "snapshot", target.guest.vmid if target.guest else 0
-        # If a name server breaks, every machine suffers. A broken application says nothing about packages.
+        # If DNS or a storage breaks, every machine suffers. A broken application says nothing about packages.
         return (
-            not plan.serves_dns,
+            not plan.goes_alone,
             not plan.application_updates,
             _is_spare(tx, target),
             TAG in target.tags,
@@ -60,8 +60,8 @@ def choose(
         return {}
     if not due:
         return {best.place: NO_FIT if any(plan.has_updates for plan in plans.values()) else NO_UPDATES}
-    if plans[best.place].serves_dns:
-        return {best.place: ONLY_DNS}
+    if plans[best.place].goes_alone:
+        return {best.place: ONLY_SERVER.format("DNS" if plans[best.place].serves_dns else "a storage")}
     return {best.place: SPARE if _is_spare(tx, best) else NO_SPARE}
 
 

@@ -14,7 +14,16 @@ from nanny_ops.control.gate import patch_gate
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.orders import capacity as order_capacity
-from nanny_ops.control.patching import backup_storage, cve, estimate, hold, image, status_update, updater
+from nanny_ops.control.patching import (
+    backup_storage,
+    cve,
+    estimate,
+    hold,
+    image,
+    served_storages,
+    status_update,
+    updater,
+)
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
@@ -27,7 +36,6 @@ from nanny_ops.control.rollouts.store import rollout_plan_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SERVICES, UPDATERS, VERSIONS, WATCH
 from nanny_ops.protocol.application import ImagePlan
-from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, NOT_SAVED
@@ -112,7 +120,11 @@ class Planner:
             needs_repair=condition.of(self._suspects.of(place)).may_be_broken,
             has_regression=self._suspects.of(place).regression is not None,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
-            cautions=[*self._return(machine), *_cautions(known, packages or [], policy)]
+            cautions=[
+                *self._as_storage_server(machine),
+                *self._return(machine),
+                *_cautions(known, packages or [], policy),
+            ]
             if policy.mode == "apply"
             else [],
             lacks=self._lacks(machine),
@@ -120,6 +132,7 @@ class Planner:
             applications=self._applications(machine, known, outlook),
             storages=self._storages(machine, outlook),
             serves_dns=policy.mode == "apply" and self.fleet.serves_dns(machine),
+            served_storages=self.fleet.served_by(machine).storages if policy.mode == "apply" else [],
             uses=[server.name for server in map(self.fleet.find, self.fleet.dependencies.servers(place)) if server],
         )
         if policy.mode == "apply" and not planned.doubt and self._suspects.holds_proven_cause(place):
@@ -127,6 +140,10 @@ class Planner:
         return Target(
             "", position, self._team_id, ring, *place, machine.name, machine.node, patching, rebooting
         ), planned
+
+    def _as_storage_server(self, machine: Candidate) -> list[str]:
+        served, reboots = self.fleet.served_by(machine), self._terms.reboot != "never"
+        return list(served_storages.describe(served, self._terms.policy, machine.agent, reboots=reboots))
 
     def _storages(self, machine: Candidate, outlook: Outlook) -> list[str]:
         policy = self._terms.policy
@@ -136,10 +153,8 @@ class Planner:
         if guest is None:
             return []
         names = order_capacity.disk_storages(guest.body)
-        if outlook.protection == "backup" and policy.backup_storage == ANY_STORAGE:
-            names.add(backup_storage.of_guest(self._tx, machine.agent, guest))
-        elif outlook.protection == "backup":
-            names.add(policy.backup_storage)
+        if outlook.protection == "backup":
+            names.add(backup_storage.of_guest(self._tx, machine.agent, guest, policy.backup_storage))
         local = {name for name, storage in backup_storage.on_node(self._tx, guest).items() if not storage.shared}
         return sorted(f"{guest.node}/{name}" if name in local else name for name in names if name)
 
@@ -290,7 +305,7 @@ class Planner:
         self, machine: Candidate, packages: list[PlannedPackage] | None, *, required: bool | None
     ) -> Literal["yes", "no", "unknown"]:
         is_stopped = self.fleet.down_reason(machine) == "stopped" and not self.fleet.interruption(machine)
-        if self._terms.reboot == "never" or is_stopped:
+        if self._terms.reboot == "never" or is_stopped or self.fleet.served_by(machine).why_it_must_run:
             return "no"
         patterns = CORE if machine.kind == "lxc" else CORE + KERNELS
         if (

@@ -213,4 +213,4 @@ def _is_production(fleet: Availability, target: Target) -> bool:
     machine = fleet.find(target.place)
     if machine is None or machine.guest is None:
         return True
-    return not PRODUCTION.isdisjoint(machine.tags) or fleet.serves_dns(machine)
+    return not PRODUCTION.isdisjoint(machine.tags) or bool(fleet.shared_service(machine))

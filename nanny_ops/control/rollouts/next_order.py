@@ -127,11 +127,11 @@ def _is_bound(run: Run) -> bool:
 def _completed(run: Run, target: Target, machine: Candidate, child: StoredOrder) -> StoredOrder:
     """Give a patch its images and updaters, and tell that of a guest that a reboot may follow.
 
-    A node is not told so, since its reboot may be left out as futile.
+    A node is not told so, since its reboot may be left out as futile; nor is a guest that serves a storage.
     """
     child = version_limit.with_images(run, target, child, is_bound=_is_bound(run))
     child = version_limit.with_updaters(run, target, child, is_bound=_is_bound(run))
-    if machine.guest is None:
+    if machine.guest is None or child.request_as(PatchSpec).served_storages:
         return child
     spec = replace(child.request_as(PatchSpec), search_rollbacks=run.request.search_rollbacks)
     return child.with_request(replace(spec, reboot=drafts.reboot_rule(run, target)))

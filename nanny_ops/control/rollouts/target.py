@@ -44,6 +44,8 @@ from nanny_ops.protocol.operation import OPEN, Outcome, Status
 WITHDRAWN = "Withdrawn by its rollout before it began."
 #: A guest that is still stopped this long after it was first seen so is not just being restarted.
 RESTART = timedelta(minutes=2)
+#: For how long a reboot relies on its patch having seen no backup that writes to the guest.
+NO_BACKUP_FOR = timedelta(minutes=5)
 
 
 def collect(run: Run) -> list[tuple[Target, StoredOrder]]:
@@ -242,11 +244,21 @@ def _obstacle(run: Run, fleet: Availability, target: Target, machine: Candidate)
     changes = run.request.policy.mode == "apply" and target.step != "probe"
     if changes and (found := PatchGate.for_rollout(fleet, run.request).obstacle(machine, target.step)):
         return found
+    if target.step == "reboot" and (reason := _backup_reason(run, target)):
+        return Obstacle(Answer.LEAVE_OUT, reason)
     if machine.agent is None or (machine.agent.last_seen is not None and is_silent(machine.agent, run.now)):
         return Obstacle(Answer.WAIT_BRIEFLY, f"No agent is online on {machine.node}.")
     reason = version_limit.wait_reason(run, target) or clones.wait_reason(run, target, machine)
     reason = reason or others.wait_reason(run, target, machine) or catch_up.wait_reason(run, target)
     return Obstacle(Answer.WAIT, reason) if reason else None
+
+
+def _backup_reason(run: Run, target: Target) -> str:
+    """Return why the reboot of a guest might cut off a backup to a storage that it serves; empty if it would not."""
+    report = verification.report_of(run, target.orders.patch)
+    if report.served_storages and verification.ended_at(run, target.orders.patch) < run.now - NO_BACKUP_FOR:
+        return "Its reboot had to wait, and a backup to a storage that it serves may have begun since."
+    return report.incoming_backup
 
 
 def _wait_or_skip(run: Run, target: Target, machine: Candidate) -> None:

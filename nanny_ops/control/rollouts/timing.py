@@ -49,8 +49,8 @@ class _Windows:
 class Workload:
     """The targets of a plan under some limits.
 
-    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other, and name servers
-    alone.
+    With ``serial`` the members of a service, and the nodes of a cluster, go one after the other, and the servers of
+    DNS and storages alone.
     """
 
     rings: Sequence[RingProgress]
@@ -67,8 +67,8 @@ class Workload:
         windows = _Windows(spans)
         for number, ring in enumerate(self.rings):
             todo = [one for one in self.entries if one[0].ring == number and one[0].state in {"pending", "running"}]
-            together = [one for one in todo if not (self.serial and one[1].serves_dns)]
-            alone = [[one] for one in todo if self.serial and one[1].serves_dns]
+            together = [one for one in todo if not (self.serial and one[1].goes_alone)]
+            alone = [[one] for one in todo if self.serial and one[1].goes_alone]
             for group in (together, *alone):
                 if (end := self._side_by_side(ring, group, windows, now)) is None:
                     return None

@@ -78,6 +78,8 @@ class Plan:
     #: Whether a snapshot may leave out bind mounts. The node's policy says that, and no order.
     bind_snapshots: bool = False
     rollback: Rollback = "auto"
+    #: The storages that the guest serves. The job waits for backups to them, trusts none there, and does not roll back.
+    served_storages: list[str] = field(default_factory=list)
     #: Whether the health check takes a lost function for broken, and not for degraded.
     undo_losses: bool = False
     #: Whether the script saves the packages that it replaces, and whether the job may go back to them by itself.

@@ -241,7 +241,7 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
     for hook in plan["hooks"]:
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "bind_snapshots": False, "may_remedy": False}
-    added |= {"clone_only": False, "carried": None, "after_rollback": False, "downgrade": None}
+    added |= {"clone_only": False, "carried": None, "after_rollback": False, "downgrade": None, "served_storages": []}
     added |= {name: getattr(Plan(), name) for name in FROM_ORDER if DECLARED[name].since > FIRST_RELEASE}
     for name, default in added.items():
         if plan[name] == default:

@@ -201,6 +201,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     lock_left: str = ""
     #: The state on bind mounts and shares at its last comparison; None if the guest has none.
     outside_state: OutsideState | None = None
+    #: As in ``PatchReport``.
+    incoming_backup: str = ""
 
     # The script
     #: Whether the target was protected and ran; from then on, the post hooks that always run are due.

@@ -238,9 +238,9 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
         return recent
     if not context.plan.backup_storage:
         hours = context.plan.backup_max_age_hours
-        reason = (
-            f"There is no backup from the last {counted(hours, 'hour')}, and the order names no storage for a new one"
-        )
+        where = " outside the guest itself" if context.plan.served_storages else ""
+        missing = f"There is no backup from the last {counted(hours, 'hour')}{where}"
+        reason = f"{missing}, and the order names no storage for a new one"
         return _continue_unprotected(context, f"{reason} (backup_storage, --backup-storage).")
     return _create_backup(context, pve)
 
@@ -313,6 +313,8 @@ def _find_backup(context: JobContext, pve: PveGuest) -> dict[str, Any] | None:
     storages: list[dict[str, Any]] = pve.api.get(f"nodes/{pve.node}/storage", content="backup", enabled=1) or []
     backups: list[dict[str, Any]] = []
     for storage in storages:
+        if storage["storage"] in context.plan.served_storages:  # a restore would first stop the server of its backup
+            continue
         try:
             backups += backup.on_storage(pve.api, pve.find(), storage["storage"])
         except ProxmoxError as error:  # a restore could not read the backups of an offline storage either

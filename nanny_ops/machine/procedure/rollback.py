@@ -40,7 +40,11 @@ def ways_back(context: JobContext, *, has_outside_changes: bool = False) -> list
     has_snapshot = protection is not None and protection.kind == "snapshot" and context.pve is not None
     is_guest = context.job.vmid is not None
     return way_back.of(
-        context.plan, has_snapshot=has_snapshot, has_outside_changes=has_outside_changes, is_guest=is_guest
+        context.plan,
+        has_snapshot=has_snapshot,
+        has_outside_changes=has_outside_changes,
+        serves_storage=bool(context.plan.served_storages),
+        is_guest=is_guest,
     )
 
 

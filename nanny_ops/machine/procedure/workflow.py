@@ -21,6 +21,7 @@ from nanny_ops.machine.procedure import (
     ending,
     guest_state,
     hook,
+    incoming_backups,
     preflight,
     probe,
     protection,
@@ -145,6 +146,7 @@ class Workflow:
             images=update.results(context),
             outside_data=update.outside_data(context),
             outside_state=facts.outside_state,
+            incoming_backup=facts.incoming_backup,
             updaters=facts.updaters,
             updater_results=updater_results.for_report(context),
             hooks=context.hooks,
@@ -171,6 +173,7 @@ class Workflow:
         """Run the steps before the script. Raises StepFailed."""
         context = self.context
         context.step("preflight", lambda: preflight.check(context))
+        incoming_backups.await_end(context)
         rebalancing.pause(context)
         if not context.journal.facts.was_stopped:
             self._step("space", lambda: disk_space.check_space(context))
@@ -182,6 +185,7 @@ class Workflow:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
             self._gather()
+        incoming_backups.await_end(context)  # its own backup, or a rehearsal, may have taken an hour
         guard.note_before(context)
         context.journal.note(ready=True)
         for number in hook.pending(context, lambda planned: planned.stage == "pre"):
@@ -259,6 +263,8 @@ class Workflow:
         restored = context.attempt("restore", lambda: guest_state.restore(context))
         rebalancing.resume(context)
         self._release(run_result)
+        if context.journal.facts.script_begun:
+            incoming_backups.note(context)
         return replace(run_result, reason=reason.of_job(context, run_result, restored=restored))
 
     def _update_applications(self, run_result: RunResult) -> RunResult:

@@ -20,6 +20,7 @@ PROTECTION = "protection"
 BACKUP_FALLBACK = "backup-fallback"
 #: Patches no guest whose storage is nearly full, or that HA would not let it roll back.
 WAY_BACK_CHECK = "way-back-check"
+SERVED_STORAGES = "served-storages"
 #: Runs hooks before and after a patch.
 HOOKS = "hooks"
 #: Runs probes after a patch, after a bake time.
@@ -98,6 +99,7 @@ FEATURES: dict[str, str] = {
     SCRIPT_OPTIONS: "dist_upgrade, autoremove, conffiles, lock_timeout_seconds and repair",
     PROTECTION: "protect",
     BACKUP_FALLBACK: "backup_storage with prefer-snapshot, which other agents ignore",
+    SERVED_STORAGES: "nothing; a guest that serves a storage waits for the backups that write to it",
     WAY_BACK_CHECK: "nothing; a guest on a nearly full storage or under frozen HA is not patched",
     HOOKS: "hooks",
     PROBES: "probes and bake_seconds",
@@ -160,6 +162,7 @@ ANNOUNCED: tuple[str, ...] = (
     REPAIR_WAIT,
     CLONE_ONLY,
     WAY_BACK_CHECK,
+    SERVED_STORAGES,
     CARRIED_BASELINE,
     CLIENT_CHECK,
     REGRESSION_CHECK,

@@ -246,7 +246,7 @@ def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
         yield f"Protected by a backup, which is not restored automatically: {names}."
     bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
     yield from _by_reason(UNPROTECTED, bare)
-    if names := join(target.name for target in targets if ALLOW_BIND_SNAPSHOTS in target.warning):
+    if names := join(one.name for one in targets if ALLOW_BIND_SNAPSHOTS in one.warning and not one.served_storages):
         yield f"No automatic rollback yet: {names}. {ALLOW_BIND_SNAPSHOTS}"
 
 
@@ -276,9 +276,11 @@ def _applications_left(targets: Sequence[PlannedTarget]) -> Iterator[str]:
 def _reboots(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> str:
     expected = join(target.name for target in targets if target.reboot == "yes")
     probably = f", probably on {expected}" if expected else ""
+    left = join(target.name for target in targets if target.served_storages and target.reboot == "no")
+    but = f", except on {left}" if left else ""
     return {
         "never": "Nothing is rebooted.",
-        "always": "A reboot follows each patch.",
+        "always": f"A reboot follows each patch{but}.",
         "if-required": f"A reboot follows where the updates require it{probably}.",
     }.get(terms.reboot, f"The rule for reboots is '{terms.reboot}'.")
 
@@ -341,7 +343,9 @@ def _ways_back(terms: RolloutTerms, targets: Sequence[PlannedTarget], *, has_sna
     failure = "a service or port that ran before the patch is gone" if only_services else "a health check fails"
     ways = way_back.of(policy, has_snapshot=has_snapshots)
     result = "a guest with a snapshot is rolled back" if Way.ROLLBACK in ways else "the patch fails"
-    yield f"If {failure} afterwards, {result}."
+    servers = [one.name for one in targets if one.served_storages and one.protection == "snapshot"]
+    but = f", except {join(servers)}" if servers and Way.ROLLBACK in ways else ""
+    yield f"If {failure} afterwards, {result}{but}."
     lacking = [one for one in targets if one.protection != "snapshot" and not one.target.startswith("host")]
     if Way.DOWNGRADE in ways and policy.saves_packages and lacking:
         yield "In a guest without a snapshot, the downgrade of its likely suspect is tried first, if that was saved."

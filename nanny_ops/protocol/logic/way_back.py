@@ -31,12 +31,19 @@ class Terms(Protocol):
         """Whether the patch saves the packages that it replaces."""
 
 
-def of(terms: Terms, *, has_snapshot: bool, has_outside_changes: bool = False, is_guest: bool = True) -> list[Way]:
+def of(
+    terms: Terms,
+    *,
+    has_snapshot: bool,
+    has_outside_changes: bool = False,
+    serves_storage: bool = False,
+    is_guest: bool = True,
+) -> list[Way]:
     """Return the ways back, the surest first; ``protocol/downgrade.py`` says which updates the second can take back."""
     if terms.rollback != "auto" or not is_guest:
         return []
     ways = []
-    if has_snapshot and not has_outside_changes:
+    if has_snapshot and not has_outside_changes and not serves_storage:
         ways.append(Way.ROLLBACK)
     if terms.auto_downgrade and terms.save_packages:
         ways.append(Way.DOWNGRADE)

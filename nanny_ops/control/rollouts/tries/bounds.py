@@ -138,9 +138,10 @@ def _is_worth_its_risk(run: Run, target: Target, trial: Trial | None, record: Se
 def has_way_back(run: Run, target: Target) -> bool:
     """Return whether a round of this run or the failed patch has had a snapshot, and the terms allow a rollback."""
     rounds = (*target.orders.rounds, progress.failed_round(run, target))
-    reports = (verification.report_of(run, one.patch) for one in rounds)
+    reports = [verification.report_of(run, one.patch) for one in rounds]
     has_snapshot = any(report.protection and report.protection.kind == "snapshot" for report in reports)
-    return Way.ROLLBACK in way_back.of(run.request.policy, has_snapshot=has_snapshot)
+    serves_storage = any(report.served_storages for report in reports)
+    return Way.ROLLBACK in way_back.of(run.request.policy, has_snapshot=has_snapshot, serves_storage=serves_storage)
 
 
 def _looks_for_intake(run: Run, record: SearchRecord) -> bool:

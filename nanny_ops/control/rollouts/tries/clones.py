@@ -12,6 +12,7 @@ from nanny_ops.control.patching.failure.search import evidence
 from nanny_ops.control.patching.failure.search.pool import Version, excepting
 from nanny_ops.control.patching.failure.search.state import Clones
 from nanny_ops.control.patching.package import GONE
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.rollouts import after_failure, verification
 from nanny_ops.control.rollouts.state import Run
@@ -62,7 +63,8 @@ def left_for_clones(run: Run, target: Target, patch: StoredOrder) -> list[Versio
         return []
     # If the clones show nothing, the guest must be able to get further tries, or no run would ever try the suspects.
     snapshot = verification.report_of(run, progress.failed_round(run, target).patch).snapshot_name()
-    ways = way_back.of(run.request.policy, has_snapshot=bool(snapshot))
+    serves_storage = bool(patch.request_as(PatchSpec).served_storages)
+    ways = way_back.of(run.request.policy, has_snapshot=bool(snapshot), serves_storage=serves_storage)
     return versions if Way.ROLLBACK in ways and supports(agent, UNDO_LOSSES) else []
 
 

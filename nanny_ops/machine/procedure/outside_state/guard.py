@@ -63,7 +63,9 @@ def review(context: JobContext) -> None:
 def obstacle(context: JobContext) -> str:
     """Return why a patch job must not roll its guest back; empty if it may."""
     review(context)
-    return why_no_rollback(update.outside_data(context), context.journal.facts.outside_state)
+    return why_no_rollback(
+        update.outside_data(context), context.journal.facts.outside_state, context.plan.served_storages
+    )
 
 
 def obstacle_of_order(pve: PveGuest, target: Target | None, record: Record | None) -> str:

@@ -89,9 +89,9 @@ def test_a_maintenance_counts_in_its_cluster_and_for_partners_elsewhere(site: Si
 def test_a_name_server_and_other_targets_wait_for_each_other(site: Site) -> None:
     site.report("app", body={"addresses": ["192.0.2.53"]})
     site.report("other", body={"nameserver": "192.0.2.53"})
-    assert rules(site, other="patch") == [Rule.NAME_SERVER]
-    assert rules(site, "other", app="patch") == [Rule.NAME_SERVER]
-    assert rules(site, "other", pve1="reboot") == [Rule.NAME_SERVER]
+    assert rules(site, other="patch") == [Rule.SHARED_SERVER]
+    assert rules(site, "other", app="patch") == [Rule.SHARED_SERVER]
+    assert rules(site, "other", pve1="reboot") == [Rule.SHARED_SERVER]
     assert rules(site, other=REPAIR) == []
     assert rules(site, app="patch") == [Rule.TARGET_BUSY]
 

@@ -107,6 +107,21 @@ def its_client_busy(site: Site) -> None:
     stranger_busy(site)
 
 
+def storage_server_busy(site: Site) -> None:
+    _serve_backups(site, "other")
+
+
+def serves_a_storage(site: Site) -> None:
+    _serve_backups(site, "app")
+
+
+def _serve_backups(site: Site, name: str) -> None:
+    site.report(name, body={"addresses": ["192.0.2.9"]})
+    storage = {"name": "pbs", "server": "192.0.2.9", "addresses": ["192.0.2.9"], "takes_backups": True}
+    site.report("pve1", body={"remote_storages": [storage]})
+    stranger_busy(site)
+
+
 def its_database_busy(site: Site) -> None:
     site.report("other", body={"addresses": ["192.0.2.7"]})
     status = patch_status_store.Upkeep(site.machines["app"].cluster, "lxc:100", TEAM)
@@ -154,6 +169,8 @@ EXPECTED = {
     partner_busy:         "waits      waits      waits      waits",
     name_server_busy:     "waits      waits      waits      waits",
     its_client_busy:      "waits      waits      waits      waits",
+    storage_server_busy:  "waits      waits      waits      waits",
+    serves_a_storage:     "waits      waits      waits      omits",
     its_database_busy:    "waits      waits      waits      waits",
     maintenance:          "waits      waits      waits      waits",
     blackout:             "patches    warns      warns      warns",
@@ -197,7 +214,14 @@ def test_each_way_of_patching_keeps_each_safeguard(
 
 @pytest.mark.parametrize(
     ("situation", "is_held"),
-    [(stranger_busy, True), (partner_busy, False), (its_client_busy, False), (needs_repair, False)],
+    [
+        (stranger_busy, True),
+        (partner_busy, False),
+        (its_client_busy, False),
+        (needs_repair, False),
+        (serves_a_storage, False),
+        (storage_server_busy, True),
+    ],
 )
 def test_an_agent_holds_no_offline_order_that_needs_the_gate(
     site: Site, situation: Callable[[Site], str | None], is_held: bool
