@@ -369,7 +369,8 @@ class RolloutPlan:
             gap = "" if brief and self.request.policy.protect == "none" else target.protection_gap
             unseen = "No dry run is known, so all pending updates are installed." if unknown else ""
             doubt = "" if target.is_cause_held else target.doubt
-            for text in filter(None, (gap, target.warning, doubt, unseen)):
+            of_server = target.cautions if target.served_storages and not brief else ()
+            for text in filter(None, (gap, *of_server, target.warning, doubt, unseen)):
                 targets.setdefault(text, []).append(target.name)
         return targets
 

@@ -9,7 +9,7 @@ from nanny_ops.control.assistant.fleet_view import GIB, FleetView, Target
 from nanny_ops.control.assistant.store import supply_store
 from nanny_ops.control.assistant.store.supply_store import Option
 from nanny_ops.control.assistant.supply import gibibytes, parse_specifications
-from nanny_ops.control.orders.capacity import DISK, VOLUME
+from nanny_ops.protocol.pve.volume import DISK, VOLUME
 
 HOURS_PER_MONTH = 730
 SHAPES = {"lxc": "lxc_shape", "qemu": "vm_shape"}

@@ -241,11 +241,13 @@ def _shorten_plan(plan: dict[str, Any]) -> None:
     for hook in plan["hooks"]:
         del hook["script"]
     added = {"verifies": "", "reboot": "never", "release_upgrade": None, "bind_snapshots": False, "may_remedy": False}
-    added |= {"clone_only": False, "carried": None, "after_rollback": False, "downgrade": None, "served_storages": []}
+    added |= {"clone_only": False, "carried": None, "after_rollback": False, "downgrade": None}
     added |= {name: getattr(Plan(), name) for name in FROM_ORDER if DECLARED[name].since > FIRST_RELEASE}
     for name, default in added.items():
         if plan[name] == default:
             del plan[name]
+    if not plan["served_storages"]:
+        del plan["served_storages"]
     upgrade = plan.get("release_upgrade")
     if upgrade and not upgrade["wait_for_repair_seconds"]:
         del upgrade["wait_for_repair_seconds"]

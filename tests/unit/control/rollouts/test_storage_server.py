@@ -18,6 +18,7 @@ from nanny_ops.control.release_upgrades import upgrade
 from nanny_ops.control.rollouts import target as rollout_target
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import ANNOUNCED, SERVED_STORAGES
+from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.pve.node import RemoteStorage
@@ -102,11 +103,11 @@ def test_the_same_address_in_another_cluster_or_in_a_stopped_copy_serves_nothing
 def test_it_is_not_rebooted_under_running_disks(sim: SimulatedFleet, status: str, is_rebooted: bool) -> None:
     serve(sim, NFS, PBS)
     sim.report("wiki", status=status)
-    planned = plan(sim, **DB, reboot="always").rings[0].targets[0]
+    planned = plan(sim, **DB, reboot="always")
     key = sim.start(select={"names": ["db", "mail"]}, reboot="always")
     sim.run()
     assert sorted(sim.begun("reboot")) == (["db", "mail"] if is_rebooted else ["mail"])
-    for text in (planned.cautions[0], sim.targets(key)["db"].reason):
+    for text in (" ".join(plan_words.brief(planned)), " ".join(planned.warnings()), sim.targets(key)["db"].reason):
         assert ("It serves the disks of running guests: wiki." in text) != is_rebooted
 
 
