@@ -6,6 +6,7 @@ Other clusters do not count, since the same private address may belong to anothe
 import re
 from dataclasses import dataclass, field
 
+from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import addresses, store
 from nanny_ops.control.fleet.store import proxmox_store
@@ -54,6 +55,14 @@ def served_by(tx: Tx, scope: str, vmid: int | None) -> Served:
     in_use = {name for other in others for name in _used_by(other)}
     names = {one.name for one in own if one.takes_backups or one.name in in_use or (one.takes_disks and unread)}
     return Served(sorted(names), [other for other in awake if names & _used_by(other)], unread)
+
+
+def clients_of_node(tx: Tx, agent: Agent) -> list[Guest]:
+    """Return the running guests with disks on a storage that a node itself serves, as by NFS."""
+    scope, own = agent.cluster_pk or agent.id, addresses.parsed([agent.primary_ip, *agent.all_ips])
+    names = {storage.name for storage in _remote(tx, scope) if own & addresses.parsed(storage.addresses or ())}
+    guests = store.guests_of(tx, agent.team_id, scope) if names else []
+    return [guest for guest in guests if not _is_stopped(guest) and names & _used_by(guest)]
 
 
 def unresolved(tx: Tx, scope: str) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import own_machine, selection
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import own_snapshots
@@ -30,11 +31,9 @@ def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
         ]
     if node.step == "confirm":
         rebooting = node.patched and maintenance_order.needs_reboot(run, node)
-        gates = [
-            maintenance_plan.empty_gate(
-                node.guests, reading, maintenance_plan.started_by_boot(reading, interrupted) if rebooting else []
-            )
-        ]
+        booting = maintenance_plan.started_by_boot(reading, interrupted) if rebooting else []
+        cut_off = gate("guests", _cut_off(run, node) if rebooting else [], "failed")
+        gates = [maintenance_plan.join(maintenance_plan.empty_gate(node.guests, reading, booting), cut_off)]
     else:
         gates = _place(run, node, reading)
     return [
@@ -88,13 +87,25 @@ def _place(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
         node.notes.append(maintenance_plan.QUORUM_LOSS)
     own_notes, stranded = _control_plane(run, node, reading)
     node.notes = [*dict.fromkeys([*node.notes, *own_notes, *own_snapshots.notes(run, node), *_forecast(run, node)])]
-    gates[-1] = maintenance_plan.join(gates[-1], gate("guests", stranded, "failed"))
+    gates[-1] = maintenance_plan.join(gates[-1], gate("guests", [*stranded, *_cut_off(run, node)], "failed"))
     node.estimate_seconds = maintenance_order.remaining_seconds(run, node)
     try:
         maintenance_order.draft(run, node, "evacuate")
     except Conflict as error:
         gates[-1] = gate("guests", [error.message], "failed")
     return gates
+
+
+def _cut_off(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
+    """Return which running guests would lose their disks by the migration of a container, or by the reboot."""
+    agent, found = maintenance_order.agent_of(run, node), []
+    for guest in node.guests:
+        if guest.kind == "lxc" and guest.target:
+            found += node_storage.cut_off_by_restart(run.tx, agent, guest.vmid)
+    if run.request.reboot != "never":
+        staying = [guest.vmid for guest in node.guests if not guest.target]
+        found += node_storage.cut_off_by_reboot(run.tx, agent, staying)
+    return found
 
 
 def _forecast(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:

@@ -9,6 +9,7 @@ from msgspec import to_builtins
 from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft
@@ -22,15 +23,21 @@ from nanny_ops.protocol.operation import OPEN
 
 #: Seconds to wait for the answer, which is less than a client waits, and between two looks for it.
 TIMEOUT, POLL_INTERVAL = 25.0, 0.2
-UNKNOWN = "It is unknown whether the cluster can spare this node"
 
 
 async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, user_id: str, *, force: bool) -> str:
     """Return the answer of a cluster's node. Raises Conflict if the node would refuse the reboot."""
+    check = await _await_check(database, clock, agent, user_id) if not _why_not_asked(agent, clock()) else None
+    return await database.read(lambda tx: answer(tx, check, agent, clock(), force=force))
+
+
+def _why_not_asked(agent: Agent, now: datetime) -> str:
     if REBOOT_CHECK not in agent.features:
-        return f"{UNKNOWN}; its agent answers that from version 0.8.0 on."
-    if is_silent(agent, clock()):
-        return f"{UNKNOWN}; its agent is not responding."
+        return "Its agent answers that from version 0.8.0 on."
+    return "Its agent is not responding." if is_silent(agent, now) else ""
+
+
+async def _await_check(database: Database, clock: Callable[[], datetime], agent: Agent, user_id: str) -> StoredOrder:
     placed = await database.write(lambda tx: place(tx, agent, user_id, clock()))
     monotonic = asyncio.get_running_loop().time
     until = monotonic() + TIMEOUT
@@ -39,7 +46,7 @@ async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, u
         if found is None or found.status not in OPEN:
             break
         await asyncio.sleep(POLL_INTERVAL)
-    return answer(await database.write(lambda tx: _end(tx, placed, clock())), agent, force=force)
+    return await database.write(lambda tx: _end(tx, placed, clock()))
 
 
 def place(tx: Tx, agent: Agent, user_id: str, now: datetime) -> StoredOrder:
@@ -49,14 +56,16 @@ def place(tx: Tx, agent: Agent, user_id: str, now: datetime) -> StoredOrder:
     return lifecycle.create(tx, order_service.build("drain", agent, draft, user_id, expires_at, now))
 
 
-def answer(check: StoredOrder, agent: Agent, *, force: bool) -> str:
-    """Return what an ended check has found. Raises Conflict if the node would refuse the reboot."""
-    if (reading := reading_of(check)) is None:
-        return f"{UNKNOWN}. {check.reason}"
-    objection = node_reboot.objection(reading.gates)
+def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, force: bool) -> str:
+    """Return what an ended check and the inventory say. Raises Conflict if the reboot would be refused."""
+    reading = reading_of(check) if check else None
+    of_node = node_reboot.objection(reading.gates) if reading else ""
+    objection = f"{of_node} {node_storage.reboot_objection(tx, agent)}".strip()
     if objection and not force:
         advice = node_reboot.how_to_force(f"{agent.hostname} --host")
         raise Conflict(f"The reboot of {agent.hostname} would be refused. {objection} {advice}")
+    if reading is None:
+        return f"{objection or node_reboot.UNKNOWN} {check.reason if check else _why_not_asked(agent, now)}"
     return objection or "At present the reboot takes no data of Ceph offline, and HA would fence no other node."
 
 

@@ -15,10 +15,11 @@ from nanny_ops.control.agents.capability import VM_REBOOT, supports
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import shared_services
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind
-from nanny_ops.control.orders.store import lease_store
+from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import kernel, status_update
@@ -27,7 +28,7 @@ from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import REBOOT, REBOOT_CHECK
 from nanny_ops.protocol.agents.realtime import REBOOT_OPERATIONS
-from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.logic import node_reboot, target_key
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.operation import Outcome, Status
 from nanny_ops.protocol.reboot import Reboot, RebootRecord, RebootRequest, RebootResult
@@ -76,14 +77,22 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
 
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Let nodes that depend on each other reboot in turn: one that is shutting down still counts in a check."""
-        agent = agent_store.find(tx, order.agent_id)
-        if order.vmid or order.request_as(RebootSpec).force or agent is None or agent.cluster_pk is None:
-            return order, ""
-        if not shared_services.of(tx, agent).bind_nodes:
+        agent = _unforced_node(tx, order)
+        if agent is None or agent.cluster_pk is None or not shared_services.of(tx, agent).bind_nodes:
             return order, ""
         lease_store.lock_target(tx, agent.cluster_pk, "host")
         other = reboot_store.rebooting_node(tx, agent.cluster_pk, now)
         return order, f"{other} is rebooting in the same cluster." if other else ""
+
+    def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
+        """Refuse to reboot a node under the disks of other nodes' guests, which the node itself cannot know."""
+        del now, amends
+        agent, parent = _unforced_node(tx, order), order_store.find(tx, order.parent_id) if order.parent_id else None
+        # A maintenance asks in its gates: the inventory may not have its migrations yet.
+        if agent is None or (parent is not None and parent.kind == "maintenance"):
+            return order, ""
+        objection = node_storage.reboot_objection(tx, agent)
+        return order, f"{objection} {node_reboot.how_to_force(f'{agent.hostname} --host')}" if objection else ""
 
     def read_result(self, result: RebootResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the marks of the target; a success needs two that differ. Raises ValidationFailed."""
@@ -162,6 +171,11 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
 
 
 KIND = RebootKind()
+
+
+def _unforced_node(tx: Tx, order: StoredOrder) -> Agent | None:
+    """Return the agent whose host an order reboots; None for a guest, and with force."""
+    return None if order.vmid or order.request_as(RebootSpec).force else agent_store.find(tx, order.agent_id)
 
 
 def _require_no_other(tx: Tx, agent: Agent, target: Target) -> None:

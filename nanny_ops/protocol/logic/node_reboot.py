@@ -1,4 +1,4 @@
-"""The guests that nothing starts again after a reboot of their node."""
+"""The words for a node's reboot: why it is refused, and which guests nothing starts again afterwards."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
@@ -7,6 +7,8 @@ from nanny_ops.protocol.drain import Gate
 from nanny_ops.protocol.text.plural import counted, first_of
 
 MAX_NAMED = 5
+NEEDED = "The cluster cannot spare this node."
+UNKNOWN = "It is unknown whether the cluster can spare this node."
 
 
 def stay_off_warning(running: Iterable[Mapping[str, Any]]) -> str:
@@ -26,10 +28,7 @@ def objection(closed: Sequence[Gate]) -> str:
     """Return what the closed gates of the check before a reboot say; empty without any."""
     if not closed:
         return ""
-    if all(gate.state == "unknown" for gate in closed):
-        lead = "It is unknown whether the cluster can spare this node."
-    else:
-        lead = "The cluster cannot spare this node."
+    lead = UNKNOWN if all(gate.state == "unknown" for gate in closed) else NEEDED
     return " ".join([lead, *(gate.reason for gate in closed)])
 
 

@@ -185,8 +185,8 @@ def _print_brief(ended: Reboot, label: str) -> None:
     if ended.outcome in GOOD:
         typer.echo(f"{label}: rebooted.")
         return
-    if ended.outcome == Outcome.BLOCKED:
-        print_lines([f"{label}: not rebooted (blocked)."])
+    if ended.outcome in (Outcome.BLOCKED, Outcome.REFUSED):
+        print_lines([f"{label}: not rebooted ({ended.outcome})."])
     else:
         print_lines([f"{label}: the reboot failed ({ended.outcome or ended.status})."])
     print_lines([ended.explanation], indent=2)

@@ -11,6 +11,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.errors import Conflict
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
+from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.support.tree import modules
 from tests.unit.control.batch_site import PERSON
@@ -113,7 +114,7 @@ def dry_run(site: Site, *, force: bool = False) -> str:
     placed = site.database.write_now(lambda tx: reboot_dry_run.place(tx, agent, PERSON.id, site.now))
     site.run()
     ended = site.database.read_now(lambda tx: order_service.get(tx, PERSON, placed.id))
-    return reboot_dry_run.answer(ended, agent, force=force)
+    return site.database.read_now(lambda tx: reboot_dry_run.answer(tx, ended, agent, site.now, force=force))
 
 
 def test_the_dry_run_has_the_answer_of_the_node(site: Site) -> None:
@@ -124,5 +125,64 @@ def test_the_dry_run_has_the_answer_of_the_node(site: Site) -> None:
         dry_run(site)
     assert "cannot spare" in dry_run(site, force=True)
     site.silent.add("pve1")
-    assert dry_run(site).startswith(reboot_dry_run.UNKNOWN)
+    assert dry_run(site).startswith(node_reboot.UNKNOWN)
     assert site.changes() == []
+
+
+def share(site: Site, server: str, kind: str = "qemu") -> None:
+    """Give web2 on pve2 a disk on a share of web1, of its node pve1, or of an outside NAS."""
+    addresses = {"web1": "192.0.2.9", "pve1": "192.0.2.1", "nas": "192.0.2.90"}
+    storage = {"name": "nfs", "server": server, "addresses": [addresses[server]], "takes_disks": True}
+    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", all_ips=[addresses["pve1"]]))
+    site.report("pve2", body={"remote_storages": [storage]})
+    site.report("web1", body={"rootfs": "local:1", "addresses": [addresses["web1"]]})
+    site.report("web2", body={"rootfs": "nfs:1"})
+    site.pve.add(100, kind, storage="thin")
+
+
+@pytest.mark.parametrize(
+    ("server", "client", "force", "reboots"),
+    [
+        ("web1", {}, False, False),
+        ("pve1", {}, False, False),
+        ("nas", {}, False, True),
+        ("web1", {}, True, True),
+        ("web1", {"node": "pve1"}, False, True),
+        ("pve1", {"status": "stopped"}, False, True),
+    ],
+)
+def test_a_node_is_not_rebooted_under_the_disks_of_another_node(site: Site, server, client, force, reboots) -> None:
+    share(site, server)
+    site.report("web2", **{"status": "running", **client})
+    order(site, force=force)
+    site.run()
+    assert bool(site.begun("reboot")) is reboots
+    assert ("first stop web2" in dry_run(site, force=True)) is (force or not reboots)
+
+
+@pytest.mark.parametrize(
+    ("server", "kind", "options", "outcome"),
+    [
+        ("web1", "qemu", {"with_local_disks": True}, "ok"),
+        ("web1", "lxc", {"with_local_disks": True, "restart_containers": True}, "blocked"),
+        ("web1", "lxc", {"allow_downtime": True}, "blocked"),
+        ("web1", "lxc", {"allow_downtime": True, "reboot": "never"}, "ok"),
+        ("pve1", "qemu", {"with_local_disks": True}, "blocked"),
+    ],
+)
+def test_a_maintenance_keeps_the_server_of_running_disks_up(site: Site, server, kind, options, outcome) -> None:
+    share(site, server, kind)
+    site.patch("pve1", **options)
+    ended = site.after()
+    assert ended.outcome == outcome, ended.reason
+    assert ("first stop web2" in ended.reason) is (outcome == "blocked")
+
+
+def test_a_client_that_starts_during_the_patch_halts_the_maintenance_before_the_reboot(site: Site) -> None:
+    share(site, "web1", "lxc")
+    site.report("web2", status="stopped")
+    site.patch("pve1", allow_downtime=True)
+    site.reach("patch")
+    site.report("web2", status="running")
+    assert site.after().state == "halted"
+    assert site.begun("reboot") == []
