@@ -43,7 +43,7 @@ TONES: dict[Level, Tone] = {
 DOWN: frozenset[Level] = frozenset({"degraded", "unknown"})
 PASSED: frozenset[Level] = frozenset({"success", "warning"})
 #: Reasons that tell the way back of a guest that stays broken.
-WAY_BACK = ("state_outside", "restorable")
+WAY_BACK = ("state_outside", "serves_storage", "restorable")
 #: Services and packages that a sentence names.
 NAMED = 5
 
@@ -287,6 +287,12 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "with data outside the snapshot",
         "Its snapshot is kept.",
         "Before you roll it back, restore that data from your own backup.",
+    ),
+    "serves_storage": Code(
+        "warning",
+        "with data of other guests",
+        "Its snapshot is kept.",
+        "Before you roll it back, stop the guests with disks on it, and save what others have stored there since.",
     ),
     "restorable": Code("warning", "with a backup to restore", "It has a backup from before the patch."),
     "lock_left": Code(

@@ -287,7 +287,7 @@ def _of_way_back(report: PatchReport) -> Iterator[VerdictReason]:
     """Yield what an admin has to know to take a guest back that has stayed broken."""
     shield = report.protection
     if report.snapshot_name() and (why := report.why_no_rollback()):
-        yield _reason("state_outside", why)
+        yield _reason("serves_storage" if report.served_storages else "state_outside", why)
     elif shield is not None and shield.kind == "backup" and shield.kept and not shield.removed_since:
         if shield.restore_command:
             advice = f"To restore it, run '{shield.restore_command}' on its node. {shield.restore_losses}"
@@ -400,7 +400,8 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
             yield _reason("next_boot", refused.reason)
         else:
             yield _reason("reboot_required", facts.reason, report.reboot_why)
-        if report.watch is not None and facts.probe is None:  # the node has left its watch to after the reboot
+        # The node has left its watch to after the reboot; it watches the server of a storage at once.
+        if report.watch is not None and facts.probe is None and not report.served_storages:
             yield _reason("not_watched")
     elif report.reboot_required:
         yield _reason("reboot_required", names=report.reboot_why)

@@ -113,10 +113,11 @@ def test_it_is_not_rebooted_under_running_disks(sim: SimulatedFleet, status: str
 
 def test_its_reboot_is_left_if_a_backup_has_begun_during_the_patch(sim: SimulatedFleet) -> None:
     serve(sim, PBS)
-    sim.machines["db"].reported = {"incoming_backup": "A backup is writing."}
+    sim.machines["db"].reported = HEALTHY | {"incoming_backup": "A backup is writing."}
     key = sim.start(**DB, reboot="always")
     sim.run()
     assert sim.targets(key)["db"].reason == "Patched, but not rebooted. A backup is writing."
+    assert not sim.targets(key)["db"].verdict.reason("not_watched")
 
 
 @pytest.mark.parametrize(("storages", "rebooted"), [([PBS], []), ([], ["db"])])
@@ -145,8 +146,9 @@ def test_it_is_not_rolled_back_after_its_reboot(sim: SimulatedFleet, storages: l
     db = sim.machines["db"]
     db.protection = Protection(kind="snapshot", name="nanny-1", ours=True, kept=True)
     db.reported, db.probed = HEALTHY, BROKEN
-    sim.start(**TERMS)
+    key = sim.start(**TERMS)
     sim.run()
+    assert bool(sim.targets(key)["db"].verdict.reason("serves_storage")) == bool(storages)
     assert (sim.begun("reboot"), sim.begun("rollback")) == (["db"], rolled_back)
 
 
