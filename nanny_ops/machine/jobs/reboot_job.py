@@ -188,7 +188,7 @@ class RebootRun:
             end = StepEnd.LOCKED
         elif isinstance(error, ProxmoxGone):
             try:
-                reason = f"The {guest} has moved to {power.locate(self.api, guest).node}; send the order to that node."
+                reason = f"The {guest} has moved to {power.locate(self.api, guest).node}."
                 end = StepEnd.MOVED
             except ProxmoxGone:
                 end = None
