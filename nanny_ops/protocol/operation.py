@@ -303,6 +303,8 @@ class Ack:
     state: Literal["delivered", "running"] = "delivered"
     claim: Claim = ""
     amends: bool = False
+    #: With ``running``: the other node of its cluster on which Proxmox VE has the order's guest now.
+    guest_node: Annotated[str, MaxLen(255)] = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -132,7 +132,9 @@ class FakeControlPlane:
                 return httpx.Response(200, json={"success": True, "message": ""})
         return refuse(404, "not_found")
 
-    def _ack(self, order_id: str, state: str, claim: str = "", *, amends: bool = False) -> httpx.Response:
+    def _ack(
+        self, order_id: str, state: str, claim: str = "", *, amends: bool = False, **_newer: object
+    ) -> httpx.Response:
         record = self.operations.get(order_id)
         if record is None:
             return refuse(404, "not_found")

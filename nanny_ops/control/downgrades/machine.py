@@ -30,8 +30,10 @@ class Machine:
 
     @classmethod
     def read(cls, tx: Tx, agent: Agent, vmid: str | int) -> "Machine":
-        """Read the target that a request names. Raises Conflict, ValidationFailed."""
+        """Read a target, with the agent of its present node. Raises Conflict, ValidationFailed."""
         target = order_target.find(tx, agent, vmid)
+        if (guest := target.guest) is not None and agent.cluster_pk:
+            agent = order_target.agent_on(tx, agent.team_id, guest.scope, guest.node) or agent
         place = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         status = patch_status_store.find(tx, *place)
         return cls(

@@ -22,6 +22,8 @@ from nanny_ops.protocol.agents.feature import QUESTIONS
 PAUSE = timedelta(seconds=5)
 #: A report counts as an answer for this long after a question, which covers that repeated reading.
 ANSWERED_WITHIN = timedelta(seconds=30)
+#: An agent that cannot be asked for a reading has sent one by then, at its default interval.
+POLLED_WITHIN = timedelta(minutes=6)
 #: Agents that are asked at once, and waited for; more answers would keep the control plane from its orders.
 MAX_ASKED = 100
 #: Seconds between two looks for the answers.

@@ -43,8 +43,8 @@ class GatedPatchKind(PatchKind):
         return order if machine is None else _warned(order, gate, machine, now)
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Also withdraw the order if its guest has been excluded since it was placed."""
-        return guest_exclusion.withdraw(tx, order, now) or super().divert(tx, order, now)
+        """Withdraw the order if its guest has been excluded since it was placed."""
+        return guest_exclusion.withdraw(tx, order, now)
 
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Let the order wait, end it, or add the warnings that have come up since it was placed."""

@@ -108,7 +108,7 @@ class InvestigationKind(OrderKind[InvestigationRequest, InvestigationReport, Inv
     def draft(self, tx: Tx, person: Person, agent: Agent, request: InvestigationRequest, now: datetime) -> Draft:
         """Return the target and the spec of a request. Raises Conflict, ValidationFailed."""
         del person
-        draft = _draft(tx, agent, request)
+        draft = _draft(tx, agent, request, may_follow=True)
         policies.require_allowed(tx, agent, self.name, draft.vmid, now)
         return draft
 
@@ -211,9 +211,8 @@ def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: da
     if agent.status == "revoked":
         raise Conflict("This agent was revoked; it takes no orders.")
     expires_at = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
-    return lifecycle.create(
-        tx, order_service.build(KIND.name, agent, _draft(tx, agent, request), caller.id, expires_at, now)
-    )
+    draft = _draft(tx, agent, request, may_follow=False)
+    return lifecycle.create(tx, order_service.build(KIND.name, agent, draft, caller.id, expires_at, now))
 
 
 def get(tx: Tx, caller: Principal, investigation_id: str) -> StoredOrder:
@@ -235,12 +234,12 @@ def report(
     return lifecycle.move(tx, order, Status.FAILED, now, outcome=result.outcome, reason=plain(result.reason)), True
 
 
-def _draft(tx: Tx, agent: Agent, request: InvestigationRequest) -> Draft:
+def _draft(tx: Tx, agent: Agent, request: InvestigationRequest, *, may_follow: bool) -> Draft:
     if not request.issue.strip():
         raise ValidationFailed("issue: describe the problem, such as 'PostgreSQL is slow'.", field="issue")
     target = order_target.find(tx, agent, request.vmid)
     if target.guest is not None:
-        _require_running(tx, agent, target.guest)
+        _require_running(tx, agent, target.guest, may_follow=may_follow)
     if target.vmid is not None and INVESTIGATION not in agent.features:
         raise Conflict(f"The agent on {agent.hostname} cannot investigate guests; update it.", features=[INVESTIGATION])
     spec = {
@@ -251,10 +250,12 @@ def _draft(tx: Tx, agent: Agent, request: InvestigationRequest) -> Draft:
     return Draft(target=target.name, vmid=target.vmid, spec=spec)
 
 
-def _require_running(tx: Tx, agent: Agent, guest: Guest) -> None:
+def _require_running(tx: Tx, agent: Agent, guest: Guest, *, may_follow: bool) -> None:
     name = f"Guest {guest.vmid} ({guest.name})"
     if guest.status == "stopped":
         raise Conflict(f"{name} is stopped. Start it, or investigate its node {guest.node}.", vmid=guest.vmid)
+    if may_follow and order_target.agent_on(tx, agent.team_id, guest.scope, guest.node):
+        return
     reporter = inventory_store.reporter(tx, agent.id)
     if reporter is not None and reporter.node not in {"", UNNAMED, guest.node}:
         raise Conflict(f"{name} runs on {guest.node}; only an agent on that node can investigate it.", vmid=guest.vmid)

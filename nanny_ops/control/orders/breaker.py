@@ -9,6 +9,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
+import msgspec
+
 from nanny_ops.control.accounts import audit
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
@@ -23,6 +25,7 @@ from nanny_ops.protocol.agents.agent import BreakerState
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import stamp
 from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.verdict import TargetVerdict
 
 #: Outcomes that are the node's fault and not the target's: a failing package is no reason to stop other orders.
 TECHNICAL = frozenset(
@@ -51,6 +54,8 @@ class Pause:
 def record_result(tx: Tx, order: StoredOrder, now: datetime) -> None:
     """Count the end of a started order: a technical failure increments its agent's count, anything else resets it."""
     if not find(order.kind).limited or order.started_at is None or order.outcome == Outcome.CANCELLED:
+        return
+    if order.verdict and msgspec.convert(order.verdict, TargetVerdict).reason("moved"):  # it says nothing of the node
         return
     breaker_store.lock(tx, order.agent_id)
     known = breaker_store.get(tx, order.agent_id)

@@ -53,7 +53,7 @@ OUTCOME_UNKNOWN = (
 class Reply:
     """An answer, or why the agent must wait. ``ended`` is the order if this has ended it.
 
-    ``bound`` is target, node, storage, cluster, rest, parent, duplicate or lease.
+    ``bound`` is target, node, storage, cluster, rest, parent, duplicate, moved or lease.
     """
 
     answer: AckAnswer | None = None
@@ -80,11 +80,19 @@ def acknowledge(
         return Reply(answer=_answer(order))
     if status is Status.RUNNING:
         return _retry_reply(tx, order, ack.claim, now)
+    return _start(tx, order, ack, now, bounds)
+
+
+def _start(tx: Tx, order: StoredOrder, ack: Ack, now: datetime, bounds: Bounds) -> Reply:
     kind = find(order.kind)
-    divert = relocation.leave if order.guest_id else kind.divert  # its VMID may be another guest's now
-    if (left := divert(tx, order, now)) is not None:
+    if (left := relocation.leave(tx, order, now) or kind.divert(tx, order, now)) is not None:
         return Reply(answer=_answer(left), ended=left if left.status == Status.FAILED else None)
-    order, reason = kind.on_start_request(tx, order, now)
+    order, reason = relocation.await_reading(tx, order, ack.guest_node, now)
+    if reason:
+        lifecycle.change(tx, order, asked_at=EPOCH, reason=WAITS + reason)
+        return Reply(wait=TargetBusy(reason, retry_after=relocation.RETRY_AFTER), bound="moved")
+    if order.status not in ENDED:
+        order, reason = kind.on_start_request(tx, order, now)
     if order.status in ENDED:
         return Reply(answer=_answer(order), ended=order)
     if wait := _held_back(tx, order, reason, now) or _busy(tx, order, now) or _full(tx, order, bounds, now):

@@ -14,10 +14,11 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet import fresh_reading
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders import breaker, parent
 from nanny_ops.control.orders.order_kind import Verb, channel_of, find, record_of
-from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import UNLISTED, StoredOrder
 from nanny_ops.control.support.process_metrics import ProcessMetrics
 from nanny_ops.errors import Conflict, Forbidden, NotFound
@@ -31,6 +32,8 @@ log = structlog.get_logger()
 SWEEP = 200
 #: Owners of scheduled checks: a thousand a day, shown as pending updates and not as events.
 QUIET = frozenset({"survey", UNLISTED})
+#: The outcomes of a job whose guest may have moved; the next order should find it.
+_GUEST_MISSED = frozenset({Outcome.TARGET_LOST, Outcome.TARGET_UNKNOWN})
 
 
 def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> StoredOrder:
@@ -65,6 +68,8 @@ def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -
         emit_end(tx, moved, now, is_recovered=known_end is not None)
         parent.wake_parent(tx, moved, now)
         find(order.kind).on_end(tx, moved, now)
+        if moved.vmid and moved.started_at and moved.outcome in _GUEST_MISSED:
+            fresh_reading.ask(tx, moved.team_id, lease_store.scope_of(tx, moved.agent_id, moved.vmid), now)
     return moved
 
 

@@ -70,8 +70,6 @@ class OrderKind(Generic[Request, Result, Response]):
     hidden: frozenset[str] = frozenset()
     #: Whether the author of an order may read its output without being an operator.
     author_reads_output = True
-    #: Whether an order that has not started is passed to another agent when its guest moves.
-    follows_guest = False
     #: Whether the limits per node, storage and cluster apply, and whether repeated failures pause a node.
     limited = False
     #: Whether something may still run when a started order expires, so that its target stays reserved.
@@ -115,13 +113,25 @@ class OrderKind(Generic[Request, Result, Response]):
         """
         del person
         generic = cast("OrderRequest", request)
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
+        self._require_support(agent)
         target = order_target.find(tx, agent, generic.vmid)
         script = scripts.named(tx, generic.script_id, [agent.team_id])
         policies.require_allowed(tx, agent, self.name, target.vmid, now, scripts=[script])
         spec = {name: value for name, value in asdict(generic).items() if name not in ADDRESS_FIELDS}
         return Draft(target=target.name, vmid=target.vmid, spec=spec, script_id=script.id)
+
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Return an order that follows its guest with its request for the agent there.
+
+        Raises as :meth:`draft` if that agent cannot or may not do it.
+        """
+        self._require_support(agent)
+        policies.require_allowed(tx, agent, self.name, order.vmid, now)
+        return order
+
+    def _require_support(self, agent: Agent) -> None:
+        if self.name not in agent.features:
+            raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
 
     def with_warnings(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Return the draft of an order that has no parent with the warnings for whoever places it."""

@@ -2,10 +2,12 @@
 
 from dataclasses import dataclass
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.orders.store import relocation_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.operation import guest_kind, parse_guest
@@ -31,6 +33,12 @@ def guest_of(tx: Tx, order: StoredOrder, agent: Agent | None) -> Guest | None:
         return None
     guest = proxmox_store.known_guest(tx, agent.cluster_pk or agent.id, order.vmid)
     return guest if guest is not None and guest.team_id == order.team_id else None
+
+
+def agent_on(tx: Tx, team_id: str, scope: str, node: str) -> Agent | None:
+    """Return the team's agent that takes the orders for the guests of a node."""
+    agent_id = relocation_store.agent_on(tx, scope, node)
+    return agent_store.get(tx, agent_id, [team_id]) if agent_id else None
 
 
 def find(tx: Tx, agent: Agent, vmid: str | int, lxc_id: str = "") -> Target:

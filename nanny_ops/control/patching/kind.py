@@ -22,7 +22,7 @@ from nanny_ops.control.fleet import guest_system, left_alone
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store
 from nanny_ops.control.fleet.store.evidence_store import Evidence
-from nanny_ops.control.orders import leases, order_service, relocation
+from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.order_kind import Draft, OrderKind, Verb, waiting_for
 from nanny_ops.control.orders.store import order_store
@@ -65,7 +65,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
-from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RESTART_SERVICES
+from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RELEASE_UPGRADE, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
@@ -94,7 +94,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     request, result, response = PatchRequest, ResultMetadata, PatchOperation
     channel = PATCH_OPERATIONS
     lifetime = timedelta(seconds=DEFAULT_EXPIRY)
-    follows_guest = limited = True
+    limited = True
 
     def to_audit(self, order: StoredOrder, verb: Verb) -> tuple[str, dict[str, Any]]:
         """Add the release and the overrides of an upgrade, or the packages of a downgrade."""
@@ -142,14 +142,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         stored = options.spec_to_stored(snapshot_retention.with_limits(tx, spec, agent, target.vmid))
         if not supports(agent, ARGUMENT_LIST):
             options.require_one_argument(stored)
-        hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in request.hooks]
-        # A release upgrade runs the agent's own script, under a permission of its own.
-        fetched = hooks if isinstance(request, patch_upgrade.UpgradePatch) else [script, *hooks]
-        policies.require_no_own_steps(tx, agent, target.vmid, request, now)
-        if fetched:
-            policies.require_allowed(tx, agent, self.name, target.vmid, now, mode=request.mode, scripts=fetched)
-        if request.rehearse and request.mode == "apply" and target_key.parse(target.name).is_container:
-            policies.require_rehearsals(tx, agent, now)
+        is_upgrade = isinstance(request, patch_upgrade.UpgradePatch)
+        _require_allowed(tx, agent, target, spec, None if is_upgrade else script, now)
         return Draft(target=target.name, vmid=target.vmid, spec=stored, script_id=script.id)
 
     def to_record(self, order: StoredOrder) -> PatchRecord:
@@ -219,11 +213,28 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
-    def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Pass the order on if its guest has moved since the last sweep."""
-        if not order.vmid:
-            return None
-        return relocation.leave(tx, order, now)
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Check the agent's features, policy and version of the script. Raises Conflict, NotFound."""
+        spec = order.request_as(PatchSpec)
+        if refusal := _refusal_by(agent, order):
+            raise Conflict(refusal)
+        options.require_support(agent, spec, order.target)
+        target = Target(order.target, order.vmid)
+        script = scripts.named(tx, order.script_id or "", [agent.team_id])
+        script, node_script = _for_node(tx, agent, target, script)
+        if script.id != order.script_id or not all(supports(agent, name) for name in options.relied_on(spec)):
+            raise Conflict(f"It was made for another version of the agent than that on {agent.hostname}. Order again.")
+        verified = order_store.find(tx, spec.verifies) if spec.verifies and order.parent_id else None
+        if verified and not carried_baseline.can_check(tx, verified, agent):  # its parent has a simpler check
+            raise Conflict(f"The agent on {agent.hostname} cannot compare the guest with its state before the patch.")
+        if spec.downgrade:
+            policies.require_downgrades(tx, agent, order.vmid, now)
+        if spec.release_upgrade:
+            policies.require_allowed(tx, agent, RELEASE_UPGRADE, order.vmid, now, mode="apply")
+        if spec.clone_only:
+            policies.require_rehearsals(tx, agent, now)
+        _require_allowed(tx, agent, target, spec, None if spec.release_upgrade else script, now)
+        return order.with_request(replace(spec, node_script=node_script))
 
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Hold the patch of the control plane's own guest back until the rest of its batch is done."""
@@ -239,12 +250,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return set() if spec.expects_snapshot else {spec.backup_storage} - {""}
 
     def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
-        """Store the holds that apply now. An order may have followed its guest to an agent that cannot do it."""
-        agent = agent_store.find(tx, order.agent_id) if patch_upgrade.is_upgrade(order) else None
-        if agent is not None and (refusal := patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))):
-            return order, refusal
-        agent = agent_store.find(tx, order.agent_id) if patch_downgrade.is_downgrade(order) else None
-        if agent is not None and (refusal := patch_downgrade.refusal_by(agent)):
+        """Store the holds that apply now. Its agent may have gone back to a version that cannot do it."""
+        is_special = patch_upgrade.is_upgrade(order) or patch_downgrade.is_downgrade(order)
+        agent = agent_store.find(tx, order.agent_id) if is_special else None
+        if agent is not None and (refusal := _refusal_by(agent, order)):
             return order, refusal
         spec = order.request_as(PatchSpec)
         agent = agent_store.find(tx, order.agent_id) if spec.served_storages else None
@@ -420,6 +429,28 @@ def check_arguments(request: PatchTerms) -> None:
         shlex.split(request.script_args)
     except ValueError as error:
         raise ValidationFailed(f"script_args: cannot be split into arguments: {error}.", field="script_args") from None
+
+
+def _refusal_by(agent: Agent, order: StoredOrder) -> str:
+    """Return why an agent would take a release upgrade or a downgrade for a plain patch."""
+    if patch_upgrade.is_upgrade(order):
+        return patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))
+    return patch_downgrade.refusal_by(agent) if patch_downgrade.is_downgrade(order) else ""
+
+
+def _require_allowed(
+    tx: Tx, agent: Agent, target: Target, spec: PatchSpec, script: Script | None, now: datetime
+) -> None:
+    """Raise Conflict if the agent's policy forbids a patch.
+
+    A release upgrade has no ``script``: it runs the agent's own, under a permission of its own.
+    """
+    hooks = [scripts.named(tx, hook.script_id, [agent.team_id]) for hook in spec.hooks]
+    policies.require_no_own_steps(tx, agent, target.vmid, spec, now)
+    if fetched := [script, *hooks] if script else hooks:
+        policies.require_allowed(tx, agent, KIND.name, target.vmid, now, mode=spec.mode, scripts=fetched)
+    if spec.rehearse and spec.mode == "apply" and target_key.parse(target.name).is_container:
+        policies.require_rehearsals(tx, agent, now)
 
 
 def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:

@@ -18,13 +18,20 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import (
+    CLIENT_CHECK,
+    CLONE_ONLY,
+    DRY_RUN_PROBES,
     FEATURES,
     HOOKS,
+    IMAGES,
     PROBES,
     PROTECTION,
     PRUNE,
     QEMU,
+    REGRESSION_CHECK,
     SCRIPT_OPTIONS,
+    UPDATERS,
+    VERSIONS,
 )
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
@@ -95,6 +102,20 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
         QEMU: target_key.parse(target).is_vm,
     }
     return {name: FEATURES[name] for name, wanted in requested.items() if wanted}
+
+
+def relied_on(spec: PatchSpec) -> list[str]:
+    """Return the features that a draft has used since its agent had them; another agent would do something else."""
+    used = {
+        CLIENT_CHECK: spec.client,
+        CLONE_ONLY: spec.clone_only,
+        DRY_RUN_PROBES: spec.dry_run_probes,
+        IMAGES: spec.update_images,
+        REGRESSION_CHECK: spec.is_only_regression_check,
+        UPDATERS: spec.run_updaters,
+        VERSIONS: spec.limit,
+    }
+    return [name for name, value in used.items() if value]
 
 
 def require_support(agent: Agent, options: PatchOptions, target: str) -> None:

@@ -83,9 +83,14 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     noun = "removal of snapshots"
     request, result, response = PruneRequest, PruneResult, Prune
     channel = PRUNE_OPERATIONS
-    follows_guest = True
     placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
     uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
+
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Also raise Conflict for backups, if the agent removes only snapshots."""
+        if PRUNE_BACKUPS not in agent.features and any(one.volume for one in order.request_as(PruneSpec).snapshots):
+            raise Conflict(f"The agent on {agent.hostname} cannot remove backups; update it.")
+        return super().for_agent(tx, order, agent, now)
 
     def read_result(self, result: PruneResult, *, succeeded: bool) -> dict[str, Any]:
         """Return the outcome for each snapshot."""

@@ -81,8 +81,6 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             raise NotFound(f"The agent on {agent.hostname} has reported no guest {target.vmid}.")
         made_before = _creating_patch(tx, guest, request, now)
         _require_free(tx, guest, now, is_automatic=isinstance(request, AutomaticRollback))
-        if selection_store.reporting(tx, [agent.team_id]).get((guest.scope, guest.node), agent.id) != agent.id:
-            raise Conflict(f"Guest {guest.vmid} is on {guest.node}; send the order to the agent of that node.")
         _require_allowed(tx, agent, guest.vmid, now)
         spec = {"snapshot": request.snapshot, "made_before": made_before, "timeout_seconds": request.timeout_seconds}
         if request.start:
@@ -90,6 +88,11 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         if isinstance(request, AutomaticRollback) and _outside_files(tx, made_before):
             spec["guards_state"] = True
         return Draft(target=target.name, vmid=guest.vmid, spec=spec)
+
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Check the agent and its policy. Raises Conflict."""
+        _require_allowed(tx, agent, order.vmid, now)
+        return order
 
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
         """Forget the guest's last check, which makes its updates and fixes unknown and a new check due."""
@@ -214,7 +217,7 @@ def _require_free(tx: Tx, guest: Guest, now: datetime, *, is_automatic: bool) ->
         raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
 
 
-def _require_allowed(tx: Tx, agent: Agent, vmid: int, now: datetime) -> None:
+def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
     """Raise Conflict if the agent is too old, or its policy forbids the rollback."""
     if KIND.name not in agent.features:
         version = agent.version or "unknown"

@@ -35,21 +35,29 @@ class ReadinessKind(OrderKind[ReadinessRequest, ReadinessResult, Order]):
     request, result = ReadinessRequest, ReadinessResult
     lifetime = timedelta(hours=6)
     uncancellable = "The check is already running; it changes nothing."
-    follows_guest = limited = True
+    limited = True
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: ReadinessRequest, now: datetime) -> Draft:
         """Check the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
         del person
-        if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} cannot check the readiness for a release; update it.")
         target = order_target.find(tx, agent, request.vmid)
         repair_wait.refuse_if_waiting(tx, agent.team_id, agent.id, target.name)  # it would queue for hours
+        self._require_allowed(tx, agent, target.vmid, now)
+        return Draft(target=target.name, vmid=target.vmid, spec={"timeout_seconds": TIMEOUT})
+
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Check the agent and its policy. Raises Conflict."""
+        self._require_allowed(tx, agent, order.vmid, now)
+        return order
+
+    def _require_allowed(self, tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
+        if self.name not in agent.features:
+            raise Conflict(f"The agent on {agent.hostname} cannot check the readiness for a release; update it.")
         policy = policies.get_policy(tx, agent)
         if policy is not None and self.name in (policy.operations or ()):
-            policies.require_allowed(tx, agent, self.name, target.vmid, now)
+            policies.require_allowed(tx, agent, self.name, vmid, now)
         else:
-            policies.require_allowed(tx, agent, "patch", target.vmid, now, mode="dry-run")
-        return Draft(target=target.name, vmid=target.vmid, spec={"timeout_seconds": TIMEOUT})
+            policies.require_allowed(tx, agent, "patch", vmid, now, mode="dry-run")
 
     def read_result(self, result: ReadinessResult, *, succeeded: bool) -> dict[str, Any]:
         """Return what was found."""

@@ -22,8 +22,6 @@ LONGEST_PAUSE = timedelta(minutes=15)
 PATIENCE_AT_NIGHT = timedelta(hours=1)
 #: How long a patch or a reboot is repeated at most without a window, since a person is probably waiting for it.
 PATIENCE_BY_HAND = timedelta(minutes=3)
-#: An agent that cannot be asked for a reading of Proxmox VE has sent one by then, at its default interval.
-READING_WITHIN = timedelta(minutes=6)
 
 
 def is_allowed(run: Run, order: StoredOrder) -> bool:
@@ -86,7 +84,7 @@ def is_due(run: Run, target: Target, order: StoredOrder, follows: Next) -> bool:
         return True
     if follows is Next.FOLLOW and order.vmid is not None:
         is_known = fresh_reading.read_since(run.tx, target.scope, order.vmid, since)
-        if not is_known and run.now < since + READING_WITHIN:
+        if not is_known and run.now < since + fresh_reading.POLLED_WITHIN:
             return False
         if order.spec.attempt == 0:
             return True

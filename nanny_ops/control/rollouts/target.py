@@ -269,7 +269,7 @@ def _wait_or_skip(run: Run, target: Target, machine: Candidate) -> None:
     is_confirmed = machine.guest is not None and fresh_reading.read_since(
         run.tx, target.scope, machine.guest.vmid, restarted_by
     )
-    if is_confirmed or run.now >= since + min(retry.READING_WITHIN, patience):
+    if is_confirmed or run.now >= since + min(fresh_reading.POLLED_WITHIN, patience):
         transition.end(run, target, "skipped", None, "It is stopped.")
     else:
         retry.ask_for_reading(run, target)

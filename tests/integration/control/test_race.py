@@ -24,6 +24,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, hold_admin
 from nanny_ops.control.patching.store.batch_store import Batch
 from nanny_ops.control.patching.store.batch_store import add as add_batch
+from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.operation import Ack, Outcome, Status
 from nanny_ops.protocol.package_exception import ExceptionRequest
@@ -189,9 +190,10 @@ def test_migration_racing_a_start_moves_the_order_only_if_still_pending(planes: 
         return bool(relocation.sweep(tx, NOW))
 
     homes = set()
+    script = planes.one.read_now(lambda tx: scripts.for_families(tx, ["debian"]))
     for _ in range(ROUNDS):
         planes.one.write_now(lambda tx: inventory_store.mark_guests(tx, ["guest-100"], node="pve1"))
-        key = planes.place("lxc:100")
+        key = planes.place("lxc:100", script_id=script.id)
         granted, _ = planes.at_once(asks(key, Bounds()), move)
         planes.one.write_now(lambda tx: relocation.sweep(tx, NOW))
         row = planes.row(key)

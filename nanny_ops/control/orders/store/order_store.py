@@ -71,6 +71,10 @@ class CommonSpec:
     is_urgent: bool = False
     #: What spoke against it when it was placed or began, but has not stopped it.
     warnings: list[str] = field(default_factory=list)
+    #: Since when its agent sees its guest on another node than the inventory does.
+    missed_at: datetime | None = None
+    #: The agents that it has left to follow its guest.
+    former_agents: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True)

@@ -11,10 +11,11 @@ from nanny_ops.protocol.pve.inventory import UNNAMED
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _MOVED = (guests.c.node != reporters.c.node) & (reporters.c.node != UNNAMED) & guests.c.unknown_since.is_(None)
-_FOLLOWS = operations.c.kind.in_(bindparam("kinds", expanding=True)) & or_(guests.c.gone_at.is_not(None), _MOVED)
+#: An order that an agent has placed itself stays, or that agent could give orders to another node.
+_FOLLOWS = (operations.c.created_by != operations.c.agent_id) & or_(guests.c.gone_at.is_not(None), _MOVED)
 #: Built once, since each claim and each sweep uses them.
 _MISPLACED = (
-    select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at", "scope")))
+    select(operations, *(guests.c[name].label(f"guest_{name}") for name in ("node", "gone_at")))
     .join(agents, agents.c.id == operations.c.agent_id)
     .outerjoin(reporters, reporters.c.agent_id == agents.c.id)
     .outerjoin(guests, (guests.c.scope == _SCOPE) & (guests.c.vmid == operations.c.vmid))
@@ -25,31 +26,24 @@ _MISPLACED = (
 _ONE_MISPLACED = _MISPLACED.where(operations.c.id == bindparam("id"))
 
 
-def list_misplaced(
-    tx: Tx, kinds: list[str], limit: int, order_id: str = ""
-) -> list[tuple[StoredOrder, str, str | None]]:
-    """Return such orders, oldest first, with the guest's node (empty if the guest is gone) and the agent there, if any.
+def list_misplaced(tx: Tx, limit: int, order_id: str = "") -> list[tuple[StoredOrder, str]]:
+    """Return such orders, oldest first, with the guest's node; that is empty if the guest is gone or has lost its VMID.
 
     With ``order_id`` only this one. Orders locked by another process are skipped, and so are agents that do not
     report their node, and guests whose node is unknown.
-    An order of any kind is returned if its guest has lost its VMID.
     """
     found = _ONE_MISPLACED if order_id else _MISPLACED
-    strays: list[tuple[StoredOrder, str, str | None]] = []
-    for row in tx.connection.execute(
-        tx.held(found, pass_over=True, of=operations), {"id": order_id, "kinds": kinds, "most": limit}
-    ):
+    strays = []
+    for row in tx.connection.execute(tx.held(found, pass_over=True, of=operations), {"id": order_id, "most": limit}):
         values = dict(row._mapping)
-        node, gone, place = values.pop("guest_node"), values.pop("guest_gone_at"), values.pop("guest_scope")
+        node, gone = values.pop("guest_node"), values.pop("guest_gone_at")
         order = StoredOrder(**values)
-        if gone is not None or order.guest_id is not None:
-            strays.append((order, "", None))
-        else:
-            strays.append((order, node, _agent_on(tx, place, node)))
+        strays.append((order, node if gone is None and order.guest_id is None else ""))
     return strays
 
 
-def _agent_on(tx: Tx, scope: str, node: str) -> str | None:
+def agent_on(tx: Tx, scope: str, node: str) -> str | None:
+    """Return the agent that has reported from a node most recently, and is not revoked."""
     condition = (reporters.c.scope == scope) & (reporters.c.node == node) & (agents.c.status != "revoked")
     joined = select(reporters.c.agent_id).join(agents, agents.c.id == reporters.c.agent_id).where(condition)
     return tx.connection.execute(joined.order_by(reporters.c.heard_at.desc()).limit(1)).scalar()

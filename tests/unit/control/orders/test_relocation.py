@@ -79,7 +79,7 @@ def test_begin_is_denied_on_a_node_that_the_guest_has_left(
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize(
     ("values", "reason"),
-    [({"node": "pve3"}, "has moved to pve3, where no agent runs"), ({"gone_at": from_micros(5)}, "is gone")],
+    [({"node": "pve3"}, "pve3. To add one, run 'nanny-ops join'"), ({"gone_at": from_micros(5)}, "is gone")],
 )
 def test_order_ends_as_target_lost_if_its_guest_is_gone_or_has_no_agent(
     site: Database, now: datetime, values: dict[str, object], reason: str

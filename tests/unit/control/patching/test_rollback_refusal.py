@@ -10,12 +10,13 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
-from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import prune, rollback
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.agents.feature import ANNOUNCED
+from nanny_ops.protocol.operation import Ack
 from nanny_ops.protocol.prune import PruneRequest
 from nanny_ops.protocol.rollback import RollbackRequest
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -66,9 +67,14 @@ def test_no_rollback_is_offered_for_a_backup(site: Site) -> None:
     assert "is a backup" in site.write(lambda tx: rollback.preview(tx, PERSON, row.id, site.now)).refusal
 
 
-def test_no_rollback_is_ordered_on_another_node(site: Site) -> None:
-    with pytest.raises(Conflict, match="pve1"):
-        order(site, agent="a2")
+def test_a_rollback_begins_only_on_the_node_of_its_guest(site: Site) -> None:
+    placed, ack = order(site, agent="a2"), Ack(state="running", claim="c")
+
+    def begins(agent: HostAgent) -> bool:
+        return site.write(lambda tx: leases.acknowledge(tx, agent, placed.id, ack, site.now)).answer.proceed
+
+    assert not begins(HostAgent("a2", TEAM, "pve2"))
+    assert begins(HostAgent("a1", TEAM, "pve1"))
 
 
 def test_no_rollback_is_ordered_during_a_removal(site: Site) -> None:
