@@ -87,6 +87,7 @@ class JobOperation(ABC, Generic[R]):
         if state.phase in {JobPhase.ABSENT, JobPhase.READY}:
             if state.phase is JobPhase.ABSENT:
                 await check_not_started(order, session, NOTHING_LEFT, may_run=self.may_run_elsewhere)
+            await session.look_for_guest()  # first: this node has no say about the guest of another
             self.check_policy(order)
             job = await self.prepare(order)
             await session.begin()

@@ -17,12 +17,14 @@ from nanny_ops.machine.interface.verbs import (
     DescribeTracing,
     FindControlPlane,
     GetJob,
+    GuestLocation,
     HelperFacts,
     HelperVerb,
     HostFacts,
     JobPhase,
     JobState,
     JobVerb,
+    LocateGuest,
     MetricsReading,
     ProxmoxReading,
     ReadMetrics,
@@ -65,6 +67,9 @@ class MachineClient(Protocol):
 
     @overload
     async def do(self, verb: FindControlPlane) -> Addresses: ...
+
+    @overload
+    async def do(self, verb: LocateGuest) -> GuestLocation: ...
 
     @overload
     async def do(self, verb: DescribeHelper) -> HelperFacts: ...

@@ -134,6 +134,9 @@ class OrderSession(Protocol):
     #: The current order, with its claim and lease.
     order: "Order"
 
+    async def look_for_guest(self) -> None:
+        """Let the control plane pass the order on if its guest is on another node. Raises as :meth:`begin`."""
+
     async def begin(self) -> None:
         """Store a claim, then request permission to start. Raises Withdrawn and Deferred."""
 

@@ -10,9 +10,11 @@ from typing import Literal
 from urllib.parse import quote
 
 from nanny_ops.agent.context import Context
+from nanny_ops.agent.job_operation import guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Deferred, Order, Refused, State, Withdrawn
 from nanny_ops.agent.spool import Spool
 from nanny_ops.errors import NannyError, Rejected, SpoolError, Unreachable, ValidationFailed
+from nanny_ops.machine.interface.verbs import LocateGuest
 from nanny_ops.protocol.agents.offline_schedule import PATH, OfflineStart
 from nanny_ops.protocol.operation import Ack, AckAnswer, Outcome, Renew, Status
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
@@ -50,6 +52,9 @@ class OrderSession:
         self.order, self.cancelled, self.watching = order, cancelled, asyncio.Event()
         self._spool, self._make_claim = spool, make_claim
         self._client, self._now, self._sleep = context.client, context.now, context.sleep
+        self._machine, self._proxmox = context.machine, context.proxmox
+        #: The other node on which the order's guest was found.
+        self._guest_node = ""
         self._path = f"/api/operations/{quote(order.id, safe='')}"
         #: A remark for users while the order runs, for example that its script prints nothing.
         self._remark = ""
@@ -65,6 +70,23 @@ class OrderSession:
         if not self._offline:
             await self._request("delivered")
         self._spool.move(self.order.id, State.ACKED)
+
+    async def look_for_guest(self) -> None:
+        """Let the control plane pass the order on if its guest is on another node. Raises as :meth:`begin`.
+
+        The order goes on here if Proxmox VE does not say, or if an older control plane grants the start. Its job then
+        reports what it finds.
+        """
+        if self._offline or self._proxmox is None or (vmid := vmid_of(self.order)) is None:
+            return
+        try:
+            found = await self._machine.do(LocateGuest(access=self._proxmox, guest=guest_of(self.order), vmid=vmid))
+        except NannyError as error:
+            log.info("event=guest_not_located operation=%s reason=%r", self.order.id, error.message)
+            return
+        self._guest_node = found.other_node
+        if self._guest_node:
+            await self.begin()
 
     async def begin(self) -> None:
         """Request permission to start, retrying until an unexpired lease arrives.
@@ -188,7 +210,7 @@ class OrderSession:
 
     async def _request(self, state: Literal["delivered", "running"]) -> AckAnswer:
         begins = state == "running"
-        body = Ack(state=state, claim=self.order.claim if begins else "", amends=begins)
+        body = Ack(state=state, claim=self.order.claim if begins else "", amends=begins, guest_node=self._guest_node)
         try:
             answer = (await self._client.request("POST", f"{self._path}/ack", body=body)).read(AckAnswer)
         except Rejected as error:

@@ -16,6 +16,7 @@ from nanny_ops.machine.interface.verbs import (
     JobPhase,
     JobResult,
     JobState,
+    LocateGuest,
     MetricsReading,
     ReadMetrics,
     ReadPrivileges,
@@ -92,7 +93,7 @@ class FakeMachineClient:
     def _job(self, verb: Any) -> JobState:
         if isinstance(verb, ReadProxmox):
             raise AssertionError("no Proxmox reading was prepared")
-        if isinstance(verb, ReadPrivileges | DescribeHelper):
+        if isinstance(verb, ReadPrivileges | DescribeHelper | LocateGuest):
             raise MachineError("No answer was prepared.")
         if isinstance(verb, StartJob):
             self._start(verb)

@@ -57,6 +57,7 @@ class Investigate:
     async def execute(self, order: Order, session: OrderSession) -> Finding:
         """Take turns until the diagnosis. Raises Refused, Withdrawn, Deferred, Unreachable."""
         record = convert_record(order, InvestigationRecord)
+        await session.look_for_guest()
         if forbidden := self._context.policy.refuses_operation(self.kind, str(record.scope.vmid or HOST)):
             raise Refused(Outcome.REFUSED, forbidden)
         await session.begin()

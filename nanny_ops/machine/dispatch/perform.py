@@ -28,6 +28,8 @@ from nanny_ops.machine.interface.verbs import (
     DescribeTracing,
     FindControlPlane,
     GetJob,
+    GuestLocation,
+    LocateGuest,
     ProxmoxAccess,
     ProxmoxReading,
     ReadMetrics,
@@ -38,7 +40,7 @@ from nanny_ops.machine.interface.verbs import (
     Verb,
     VerifySignature,
 )
-from nanny_ops.machine.proxmox import control_plane_guest
+from nanny_ops.machine.proxmox import control_plane_guest, guest_location
 from nanny_ops.machine.proxmox.client import Client
 from nanny_ops.machine.proxmox.delegation import AskHelper
 from nanny_ops.machine.proxmox.permissions import Permissions, first_expiry
@@ -66,8 +68,8 @@ def perform(
             return _METER.read(host.describe(metrics.addresses()))
         case ReadProxmox():
             return _read_proxmox(verb, helper)
-        case ReadPrivileges() | FindControlPlane():
-            return _read_privileges(verb) if isinstance(verb, ReadPrivileges) else _find_control_plane(verb)
+        case ReadPrivileges() | FindControlPlane() | LocateGuest():
+            return _ask_proxmox(verb)
         case VerifySignature():
             return signature.verify(verb)
         case RunStep() | DescribeTracing():
@@ -80,16 +82,21 @@ def perform(
             return perform_update(verb)
 
 
-def _read_privileges(verb: ReadPrivileges) -> JobToken:
+def _ask_proxmox(verb: ReadPrivileges | FindControlPlane | LocateGuest) -> Answer:
     with Client(verb.access) as api:
-        paths = api.get("access/permissions", **({"userid": verb.token_id} if verb.token_id else {}))
-        expires = first_expiry(api, {api.token_id, verb.token_id or api.token_id})
+        match verb:
+            case ReadPrivileges():
+                return _read_privileges(api, verb)
+            case FindControlPlane():
+                return Addresses(by_vmid=control_plane_guest.addresses(api.get))
+            case LocateGuest():
+                return GuestLocation(other_node=guest_location.other_node(api, verb.guest, verb.vmid))
+
+
+def _read_privileges(api: Client, verb: ReadPrivileges) -> JobToken:
+    paths = api.get("access/permissions", **({"userid": verb.token_id} if verb.token_id else {}))
+    expires = first_expiry(api, {api.token_id, verb.token_id or api.token_id})
     return replace(Permissions(paths if isinstance(paths, dict) else {}).to_job_token(), expires=expires)
-
-
-def _find_control_plane(verb: FindControlPlane) -> Addresses:
-    with Client(verb.access) as api:
-        return Addresses(by_vmid=control_plane_guest.addresses(api.get))
 
 
 def _read_proxmox(order: ReadProxmox, helper: AskHelper | None) -> ProxmoxReading:

@@ -133,6 +133,22 @@ class Addresses:
 
 
 @dataclass(frozen=True, kw_only=True)
+class LocateGuest:
+    """Get the node that has a guest now."""
+
+    access: ProxmoxAccess
+    guest: Literal["lxc", "qemu"]
+    vmid: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class GuestLocation:
+    """The result of :class:`LocateGuest`; ``other_node`` is empty if the responding node has the guest."""
+
+    other_node: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ProxmoxReading:
     """One reading: the fields of the wire's InventoryReport without ``at``.
 
@@ -530,6 +546,7 @@ Verb = (
     | ReadProxmox
     | ReadPrivileges
     | FindControlPlane
+    | LocateGuest
     | VerifySignature
     | JobVerb
     | RunStep
@@ -541,6 +558,7 @@ Answer = (
     | ProxmoxReading
     | JobToken
     | Addresses
+    | GuestLocation
     | SignatureCheck
     | JobState
     | StepResults

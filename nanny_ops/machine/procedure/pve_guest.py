@@ -37,7 +37,7 @@ class PveGuest:
         if str(found["node"]) != self.node:
             raise StepFailed(
                 Outcome.TARGET_LOST,
-                f"Guest {self.vmid} has moved from node {self.node} to {found['node']}; send the order to that node.",
+                f"Guest {self.vmid} has moved from node {self.node} to {found['node']}.",
                 end=StepEnd.MOVED,
             )
         return found

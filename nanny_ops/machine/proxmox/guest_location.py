@@ -53,6 +53,12 @@ def locate(api: Api, guest: Guest) -> Guest:
     return _listed(api, guest)
 
 
+def other_node(api: Api, kind: Literal["lxc", "qemu"], vmid: int) -> str:
+    """Return the node of a guest, or nothing if the responding node has it. Raises as :func:`locate`."""
+    node = locate(api, Guest(HERE, kind, vmid)).node
+    return "" if node == HERE else node
+
+
 def status_anywhere(api: Api, guest: Guest) -> dict[str, Any]:
     """Return the guest's ``status/current``, from another node if it has moved. Raises as :func:`locate`."""
     try:

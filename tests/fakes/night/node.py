@@ -20,10 +20,11 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.machine.dispatch.perform_job import perform_job
 from nanny_ops.machine.guest_starter import Starter
-from nanny_ops.machine.interface.verbs import ProxmoxAccess, ReadProxmox
+from nanny_ops.machine.interface.verbs import GuestLocation, LocateGuest, ProxmoxAccess, ReadProxmox
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.journal import Journal
+from nanny_ops.machine.proxmox import guest_location
 from nanny_ops.machine.proxmox.reader import Reader
 from nanny_ops.machine.supervisor import Supervisor
 from nanny_ops.machine.trust.pinned_keys import PinnedKeys
@@ -86,6 +87,9 @@ class Node:
         """Do what the agent asks of its machine."""
         if isinstance(verb, ReadProxmox):
             return self._reader.read(verb)
+        if isinstance(verb, LocateGuest):
+            api = Client(self.cluster, self.name)
+            return GuestLocation(other_node=guest_location.other_node(api, verb.guest, verb.vmid))
         return perform_job(verb, jobs_dir=self.jobs)
 
     def launch(self, directory: Path, seal: str) -> None:

@@ -20,7 +20,7 @@ from nanny_ops.agent.spool import Spool
 from nanny_ops.agent.worker import Worker
 from nanny_ops.errors import DiskFull, HelperAway, MachineError, VerbRefused
 from nanny_ops.machine.dispatch.perform import perform
-from nanny_ops.machine.interface.verbs import DecideJob, GetJob, JobPhase, JobState, ScriptJob, StartJob
+from nanny_ops.machine.interface.verbs import DecideJob, GetJob, JobPhase, JobState, ProxmoxAccess, ScriptJob, StartJob
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.reboot import RebootRecord
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
@@ -48,6 +48,7 @@ class Bench:
     operations: tuple[type[Operation], ...] = OPERATIONS
     #: Real seconds that pass between two requests for a job's state.
     pause: float = 0.0
+    proxmox: ProxmoxAccess | None = None
 
     def __post_init__(self) -> None:
         self.plane, self.machine = FakeControlPlane(), FakeMachineClient(self.folder, looks=3)
@@ -75,7 +76,7 @@ class Bench:
             now: Callable[[], Any] = lambda: NOON + timedelta(seconds=self.seconds)  # noqa: E731
             context = make_context(self.plane, self.machine, policy=self.policy, now=now, sleep=self._sleep)
             kept = Spool(self.folder / "spool.db", cap=10)
-            worker = Worker(context, kept, self.operations)
+            worker = Worker(replace(context, proxmox=self.proxmox), kept, self.operations)
             for one in records:
                 worker.submit("orders", "create", self.plane.add(dict(one)))
             worker.resume()

@@ -67,7 +67,7 @@ class SimulatedNode:
             case verbs.ReadProxmox():  # ``perform`` keeps one reader for the process, which the nodes would share
                 self._reader = self._reader or Reader(Client(verb.access), verb.access.pmxcfs_root, host=self.node.name)
                 return self._reader.read(verb)
-            case verbs.ReadPrivileges() | verbs.VerifySignature():
+            case verbs.ReadPrivileges() | verbs.LocateGuest() | verbs.VerifySignature():
                 return perform(verb, jobs_dir=jobs_dir)
             case verbs.StartJob() | verbs.GetJob() | verbs.CancelJob() | verbs.DecideJob() | verbs.DeleteJob():
                 return self._job(verb, jobs_dir)

@@ -39,6 +39,9 @@ class FreeDesk:
         #: What the answer changes that lets the order begin.
         self.amended: dict[str, Any] = {}
 
+    async def look_for_guest(self) -> None:
+        pass
+
     async def begin(self) -> None:
         self.told.append("begin")
 

@@ -17,6 +17,7 @@ from nanny_ops.machine.interface.verbs import (
     GetJob,
     HostFacts,
     JobPhase,
+    LocateGuest,
     MetricsReading,
     ProxmoxAccess,
     ReadMetrics,
@@ -74,7 +75,14 @@ def test_unreachable_proxmox_is_reported_as_a_problem(tmp_path):
 
 def test_no_verb_is_forgotten():
     tried = {DescribeHost, ReadMetrics, ReadProxmox, VerifySignature, StartJob, GetJob, CancelJob, DeleteJob}
-    assert set(get_args(Verb)) == tried | {DecideJob, FindControlPlane, ReadPrivileges, RunStep, DescribeTracing}
+    assert set(get_args(Verb)) == tried | {
+        DecideJob,
+        LocateGuest,
+        FindControlPlane,
+        ReadPrivileges,
+        RunStep,
+        DescribeTracing,
+    }
 
 
 def test_perform_runs_a_step_and_describes_tracers(tmp_path):
