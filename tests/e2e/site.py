@@ -193,7 +193,7 @@ class Site:
 
     def _vmid(self, node: LabNode) -> int:
         """Return a container of a node, a real one where there are any."""
-        found = self.lab.real_vmids() or [one.vmid for one in self.lab.cluster.list_guests(kind="lxc")]
+        found = [*self.lab.real_vmids(), *(one.vmid for one in self.lab.cluster.list_guests(kind="lxc"))]
         return next(vmid for vmid in found if self.lab.cluster.guests[vmid].node == node.name)
 
     def enlist(self, post: Post) -> None:

@@ -52,10 +52,11 @@ publish
 
 
 @pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    """An installation with one real container, on a storage with snapshots."""
+def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Site]:
+    """An installation with one real container, on a storage with snapshots; the parameter is its number of nodes."""
     need_real_containers()
-    with Lab(LabPlan(nodes=1, guests=4, real=1), tmp_path, refusal_delay=0, pace=0.02, whole=False) as lab:
+    plan = LabPlan(nodes=getattr(request, "param", 1), guests=4, real=1)
+    with Lab(plan, tmp_path, refusal_delay=0, pace=0.02, whole=False) as lab:
         lab.access.grants += [
             Grant("/", "nanny@pve", "PVEVMAdmin"),
             Grant("/storage", "nanny@pve", "PVEDatastoreAdmin"),
@@ -69,7 +70,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
         (container.rootfs / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
         lab.start(vmid)
         Guest(container).sh("await_boot")
-        made = Site(lab, tmp_path / "site", lab.nodes)
+        made = Site(lab, tmp_path / "site", lab.nodes, agent_settings={"NANNY_AGENT_PROXMOX_INTERVAL": "300"})
         try:
             made.open()
             until(lambda: made.rows("/api/proxmox/guests"), "the guests are reported")
@@ -124,6 +125,27 @@ def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newe
     succeed(site, f"patch {vmid} --yes")
     assert versions(guest)[1] not in (old, harmful)
     assert guest.sh("read_notes").split() == ["monday", "tuesday"]
+
+
+@pytest.mark.parametrize("site", [2], indirect=True)
+def test_orders_straight_after_a_migration_are_done_on_the_new_node(site: Site) -> None:
+    first, second = (post.agent for post in site.posts)
+    vmid = site.post.vmid
+    guest = Guest(site.container(vmid))
+    guest.sh(SHOP)
+    succeed(site, f"patch {vmid} --yes")
+
+    site.lab.migrate(vmid, second.node.name)
+    succeed(site, f"patch downgrade {vmid} libtill-perl --yes")
+    assert guest.sh("dpkg-query -W libtill-perl").split() == ["libtill-perl", "1.0-1"]
+    assert [one["agent_id"] for one in site.rows("/api/patches") if one["downgrade"]] == [second.id]
+
+    site.lab.migrate(vmid, first.node.name)
+    assert f"on {first.node.name}: rebooted." in succeed(site, f"reboot {vmid} --yes")
+    assert [(one["agent_id"], one["outcome"]) for one in site.rows("/api/reboots")] == [(first.id, "ok")]
+
+    site.lab.migrate(vmid, second.node.name)
+    assert f"on {second.node.name}: 1 update pending" in succeed(site, f"patch {vmid} --dry-run")
 
 
 def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site: Site) -> None:

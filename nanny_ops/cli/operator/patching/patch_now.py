@@ -372,7 +372,7 @@ def _code_by_verdict(ended: RolloutTarget, fail_on: str) -> int:
 
 def _label(targets: list[Target], ended: RolloutTarget) -> str:
     if len(targets) == 1:
-        return targets[0].label
+        return targets[0].on(ended.node).label
     return printable(f"{ended.target.partition(':')[2]} {ended.name} on {ended.node}")
 
 

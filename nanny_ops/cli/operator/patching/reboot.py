@@ -63,7 +63,7 @@ def now(
         body: dict[str, Any] = {**found.address, "reason": reason}
         if force:  # a control plane of an earlier release does not know it
             body["force"] = True
-        _place(client, body, watch=not no_wait, as_json=as_json, label=found.label)
+        _place(client, body, watch=not no_wait, as_json=as_json, target=found)
 
 
 @app.command("run")
@@ -161,13 +161,16 @@ def _question(client: Client, target: Target) -> str:
     return " ".join([*sentences, f"Reboot {target.label} now?"])
 
 
-def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool, label: str = "") -> None:
-    """Order a reboot; with the ``label`` of its target, only the result is printed, under that name."""
+def _place(client: Client, body: dict[str, Any], *, watch: bool, as_json: bool, target: Target | None = None) -> None:
+    """Order a reboot; with its ``target``, only the result is printed, under that name."""
     placed = client.place_reboot(body, key=str(uuid.uuid4()))
-    if watch and label and not as_json:
+    if watch and target and not as_json:
         typer.echo("Rebooting.", err=True)
         follow_order(client, placed, "reboot", "reboots", as_json=False, with_output=False)
-        _print_brief(client.reboot(placed.id), label)
+        ended = client.reboot(placed.id)
+        if target.guest and ended.agent_id != placed.agent_id:
+            target = target.on(client.inventory_item("guests", target.guest["id"])["node"])
+        _print_brief(ended, target.label)
     elif watch:
         _print_result(_follow(client, placed, as_json=as_json), as_json=as_json)
     elif as_json:

@@ -1,7 +1,7 @@
 """The argument TARGET of ``investigate``, ``patch`` and ``reboot``: a guest's number or name, or a host."""
 
 import difflib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any
 
 import typer
@@ -42,6 +42,10 @@ class Target:
     def label(self) -> str:
         """Return ``101 web1 on pve1``, or the name of a host."""
         return printable(f"{self.guest['vmid']} {self.name} on {self.guest['node']}" if self.guest else self.name)
+
+    def on(self, node: str) -> "Target":
+        """Return a guest on the node to which its order has followed it."""
+        return replace(self, guest=self.guest | {"node": node}) if self.guest and node else self
 
 
 def find_target(client: Client, name: str, *, host: bool, ctx: typer.Context | None = None) -> Target:
