@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.store import selection_store
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
@@ -64,6 +65,8 @@ def place(context: Context, route: str) -> Found:
     else:
         place = f" ({order.vmid} on {agent.hostname})" if order.vmid else ""
         text = f"{name}{place} goes down for a reboot, which ends its programs and connections."
+        if served := storage_server.served_by(context.tx, agent.cluster_pk or agent.id, order.vmid).why_it_must_run:
+            text += f" {served}"
         on_node = [] if order.vmid else _guests_on_node(context, agent.team_id, agent.id)
         running = [guest for guest in on_node if guest.status == "running"]
         guests = sorted(guest.name for guest in running)

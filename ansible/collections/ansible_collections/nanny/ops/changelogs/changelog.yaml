@@ -277,5 +277,8 @@ releases:
     release_date: '2027-01-02'
   0.8.0:
     changes:
+      bugfixes:
+      - patch - a node of Proxmox VE is not rebooted if that would take data of Ceph
+        offline, or have HA fence other nodes.
       release_summary: The collection of nanny-ops 0.8.0.
     release_date: '2027-01-02'
