@@ -50,7 +50,8 @@ class DrainSpec:
     stopped: list[int] = field(default_factory=list)
     parallel: int = 1
     timeout_seconds: int = 600
-    #: For ``check``: no reboot is to come, so Ceph need not be able to spare the node.
+    #: For ``check``: no reboot is to come, so Ceph need not be able to spare the node. For ``start``: there has been
+    #: none, so no OSD is waited for.
     without_reboot: bool = False
 
 

@@ -32,6 +32,8 @@ def gained() -> Iterator[Gained]:
         first = min(known.values(), default=this_release)
         for path, schema in fields.items():
             since = known.get(path, this_release)
+            if path in newer_fields.ALWAYS_SENT.get(route.split()[1], ()):
+                continue
             if since > first and path.partition(".")[0] not in ONLY_IF_GIVEN:
                 default = [] if schema.get("type") == "array" else schema.get("default")
                 method, address = route.split()
@@ -54,7 +56,10 @@ def test_a_listed_name_has_one_default_in_all_requests_that_lose_it() -> None:
     for route in newer_fields.PATHS:
         for path, schema in request_fields.today()[f"POST {route}"].items():
             name = path.rpartition(".")[2]
-            if name in newer_fields.DEFAULTS and "default" in schema:
+            if (
+                name in newer_fields.DEFAULTS.keys() - newer_fields.ALWAYS_SENT.get(route, set())
+                and "default" in schema
+            ):
                 assert schema["default"] == newer_fields.DEFAULTS[name], (route, path)
 
 

@@ -212,6 +212,11 @@ def _failed_work(fleet: Overview) -> Iterator[Item]:
             topic="maintenance",
         )
 
+    for key, left in fleet.left_by_maintenance.items():
+        if left and all(row.order.id != key for row in fleet.maintenances):
+            title, detail = "A maintenance was aborted by force", " ".join(["At that time:", *left])
+            yield Item("warn", f"/console/maintenances/{key}", title, detail, topic="maintenance")
+
     yield from (_rollout_item("bad", rollout) for rollout in fleet.rollouts if rollout.state == "halted")
 
     for row in fleet.failures:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from nanny_ops.control.activity.order_history import NamedOrder
 from nanny_ops.control.guest_state.attempt import Machines
 from nanny_ops.control.guest_state.present import State
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.text.clock import parse_stamp
 
 
@@ -26,10 +27,12 @@ def merge(
 
 def _state(machines: Machines, key: str, row: NamedOrder) -> State:
     order, machine = row.order, machines.by_id[key]
+    was_refused = order.kind == "reboot" and order.outcome in (Outcome.BLOCKED, Outcome.REFUSED)
+    end = "was refused" if was_refused else "failed"
     return State(
         machine=machine,
         tone="bad",
-        title=f"{machine.name}: {'dry run' if order.kind == 'patch' else order.kind} failed",
+        title=f"{machine.name}: {'dry run' if order.kind == 'patch' else order.kind} {end}",
         lines=[order.reason or row.state.replace("_", " ")],
         path=f"/console/orders/{order.id}",
         at=parse_stamp(order.created_at),

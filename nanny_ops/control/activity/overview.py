@@ -25,6 +25,7 @@ from nanny_ops.control.guest_state.history import NOT_RUN, History
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.installation import problems as installation_problems
 from nanny_ops.control.installation.problem import Problem
+from nanny_ops.control.maintenance import guest
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders import breaker
 from nanny_ops.control.orders.capacity import bounds_of
@@ -43,7 +44,6 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
-from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
@@ -72,8 +72,9 @@ class Overview:
     agents: list[Agent]
     hosts: dict[str, Assessment]
     rollouts: list[Rollout]
-    #: The halted and paused maintenances; by the id of each, sentences on the settings and guests that it has left.
+    #: The halted and paused maintenances.
     maintenances: list[NamedOrder]
+    #: By the id of each of those, and of one that was aborted by force: the settings and guests that it has left.
     left_by_maintenance: dict[str, list[str]]
     #: Ceph and HA by the id of their cluster, except while a maintenance is at work there.
     shared: dict[str, SharedServices]
@@ -133,7 +134,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     unseen = [state for state in states if state.machine.id not in marked]
     halts = _halts(tx, stopped, [state for state in unseen if state.tone != "ok"][:MAX_SHOWN])
     is_halted = bool(stopped) or any(row.state in STOPPED for row in maintenances)
-    progress = _progress_of(tx, maintenances)
+    recent = maintenance_store.recent(tx, person.teams, now - FAILURES_FOR)
+    progress = {order.id: maintenance_store.progress_of(order) for order in recent}
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
         nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
@@ -143,8 +145,8 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         hosts=patch_status.assess(tx, active, (), (), now),
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if row.state in STOPPED],
-        left_by_maintenance={key: drain_changes.left(found.nodes) for key, found in progress.items()},
-        shared=_shared(tx, person, {found.scope for found in progress.values() if found.state not in STOPPED}),
+        left_by_maintenance=_left(tx, progress),
+        shared=_shared(tx, person, {found.scope for found in progress.values() if found.state == "running"}),
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
         history=history,
@@ -166,9 +168,15 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     )
 
 
-def _progress_of(tx: Tx, maintenances: list[NamedOrder]) -> dict[str, maintenance_store.Progress]:
-    orders = order_store.get_many(tx, [row.order.id for row in maintenances]) if maintenances else {}
-    return {key: maintenance_store.progress_of(order) for key, order in orders.items()}
+def _left(tx: Tx, progress: dict[str, maintenance_store.Progress]) -> dict[str, list[str]]:
+    """Return what each maintenance has left, on the nodes that no later one has done or drained."""
+    last = {}
+    for key, found in progress.items():
+        last |= {node.agent_id: (key, node) for node in found.nodes if node.drained or node.state == "done"}
+    at_rest = (*STOPPED, "aborted")
+    return {
+        key: guest.left(tx, [node]) for key, node in last.values() if node.drained and progress[key].state in at_rest
+    }
 
 
 def _shared(tx: Tx, person: Person, busy: set[str]) -> dict[str, SharedServices]:

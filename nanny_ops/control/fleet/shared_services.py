@@ -15,7 +15,7 @@ class SharedServices:
     """Those of one cluster."""
 
     has_ceph: bool = False
-    #: Whether Ceph has an error, an OSD down, or fewer copies of its data than it should.
+    #: Whether Ceph has an error, a monitor or an OSD down, or fewer copies of its data than it should.
     is_degraded: bool = False
     #: Ceph's health checks, each with its summary.
     ceph_checks: list[str] = field(default_factory=list)
@@ -37,9 +37,10 @@ class SharedServices:
 def of_cluster(cluster: proxmox_store.Cluster) -> SharedServices:
     """Return those of a cluster."""
     ceph, ha = msgspec.convert(cluster.body.get("ceph") or {}, Ceph), cluster.body.get("ha") or []
+    lacks_daemon = ceph.osds_up < ceph.osds_in or any(check.startswith("MON_DOWN") for check in ceph.checks or ())
     return SharedServices(
         has_ceph=bool(ceph.health),
-        is_degraded=ceph.health == "HEALTH_ERR" or ceph.osds_up < ceph.osds_in or ceph.degraded_objects > 0,
+        is_degraded=ceph.health == "HEALTH_ERR" or lacks_daemon or ceph.degraded_objects > 0,
         ceph_checks=ceph.checks or [],
         has_ha=any(entry.get("kind") == "service" for entry in ha),
         # Proxmox VE tells the mode of a node only in this text.

@@ -1,7 +1,9 @@
 """Keep the guests of a node's plan in step with each reading, and judge the gates about them."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import own_machine, selection
 from nanny_ops.control.maintenance import order as maintenance_order
@@ -14,6 +16,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
+from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.patch_batch import Select
 
@@ -42,9 +45,17 @@ def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     ]
 
 
-def locate(run: MaintenanceRun, node: MaintenanceNode) -> None:
+def left(tx: Tx, nodes: Sequence[MaintenanceNode]) -> list[str]:
+    """Return sentences on what a maintenance has left, with the results that it has not read yet, or never will."""
+    for node in nodes:
+        if node.drained:
+            locate(tx, node)
+    return drain_changes.left(nodes)
+
+
+def locate(tx: Tx, node: MaintenanceNode) -> None:
     """Note how the node's last drain order has left it; a pause or a halt keeps its result from being handled."""
-    orders = order_store.get_many(run.tx, list(node.orders.values())).values()
+    orders = order_store.get_many(tx, list(node.orders.values())).values()
     begun = [order for order in orders if order.kind == "drain" and order.started_at]
     if last := max(begun, key=lambda order: (order.started_at, order.created_at), default=None):
         note_result(node, last)

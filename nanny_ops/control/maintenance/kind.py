@@ -205,9 +205,9 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     run.withdraw_child("The maintenance was aborted.")
     run.progress.aborted_by, node = actor, run.node
     if force and node is not None and node.drained:
-        guest.locate(run, node)
+        guest.locate(run.tx, node)
         node.reason = "The maintenance was aborted by force."
-        later = f"The next maintenance of {node.name} undoes its settings, but moves no guest back."
+        later = f"The next maintenance of {node.name} undoes any setting that is left, but moves no guest back."
         run.end(Outcome.CANCELLED, f"Aborted by {actor} with nothing undone. {later}")
     else:
         step.rewind(run)

@@ -13,6 +13,8 @@ from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import estimate
+from nanny_ops.control.patching.failure import failure_history, repair_check
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import NotFound
 from nanny_ops.protocol.agents.feature import GUARDED_DRAIN
 from nanny_ops.protocol.drain import DrainSpec, GuestMove
@@ -37,6 +39,11 @@ def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     return agent
 
 
+def place_of(agent: Agent) -> estimate.Place:
+    """Return the key of a node's history."""
+    return agent.cluster_pk or agent.id, host_key(agent.id)
+
+
 def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     """Return whether a node's agent leaves HA guests to the HA manager and undoes no migration. Raises NotFound."""
     return GUARDED_DRAIN not in agent_of(run, node).features
@@ -47,7 +54,11 @@ def draft(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> StoredOrder
     parent = run.order
     owner = Person(id=parent.created_by, email="", name="", is_admin=False, roles={parent.team_id: "operator"})
     kind, request = _request(run, node, step)
-    child = order_service.draft_step(run.tx, owner, kind, agent_of(run, node), request, run.now)
+    agent = agent_of(run, node)
+    child = order_service.draft_step(run.tx, owner, kind, agent, request, run.now)
+    if step == "scan":  # it also looks whether a broken node has been repaired
+        own = failure_history.at(run.tx, place_of(agent))
+        child = child.with_request(repair_check.with_probes(run.tx, own, child.request_as(PatchSpec), agent))
     guard: dict[str, bool] = {}
     if step == "reboot":  # the node counts the votes once more
         guard = {"keep_quorum": True, "allow_quorum_loss": run.request.allow_quorum_loss, "after_patch": True}
@@ -65,7 +76,7 @@ def needs_reboot(run: MaintenanceRun, node: MaintenanceNode) -> bool:
 def remaining_seconds(run: MaintenanceRun, node: MaintenanceNode) -> int:
     """Estimate the time from a node's current step until its guests are back. Raises NotFound."""
     agent, team_id = agent_of(run, node), run.order.team_id
-    place = agent.cluster_pk or agent.id, host_key(agent.id)
+    place = place_of(agent)
     estimates = estimate.load(run.tx, team_id, "apply", run.now, agent.id)
     one_way = maintenance_store.migration_seconds(run.tx, team_id, agent.id)
     if one_way is None:
@@ -109,7 +120,8 @@ def _request(run: MaintenanceRun, node: MaintenanceNode, step: Task) -> tuple[Ki
                 stopped=node.kept_stopped,
             )
         case "start":
-            return "drain", replace(moving, action="start", guests=run.progress.interrupted)
+            start = replace(moving, action="start", guests=run.progress.interrupted)
+            return "drain", replace(start, without_reboot=not (node.rebooted or node.step == "reboot"))
         case "restore":
             return "drain", replace(moving, action="restore", guests=run.progress.interrupted)
     return "drain", replace(check, without_reboot=request.reboot == "never" or step in ("settle", "verify"))

@@ -10,6 +10,7 @@ from nanny_ops.control.agents.agent_service import is_silent
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.dependencies import node_storage
+from nanny_ops.control.fleet import shared_services
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft
@@ -65,7 +66,10 @@ def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, fo
         advice = node_reboot.how_to_force(f"{agent.hostname} --host")
         raise Conflict(f"The reboot of {agent.hostname} would be refused. {objection} {advice}")
     if reading is None:
-        return f"{objection or node_reboot.UNKNOWN} {check.reason if check else _why_not_asked(agent, now)}"
+        unknown = f"{objection or node_reboot.UNKNOWN} {check.reason if check else _why_not_asked(agent, now)}"
+        if check is not None and not force and shared_services.of(tx, agent).bind_nodes:
+            raise Conflict(f"{unknown} Try again later.")
+        return unknown
     return objection or "At present the reboot takes no data of Ceph offline, and HA would fence no other node."
 
 

@@ -112,7 +112,7 @@ class MaintenanceRun:
 
     def judge(self, node: MaintenanceNode) -> TargetVerdict:
         """Give a node its verdict, and return it."""
-        node.verdict = maintenance_verdict.judge(self.tx, self.order, node)
+        node.verdict = maintenance_verdict.judge(self.tx, self.order, node, is_halted=self.progress.state == "halted")
         return node.verdict
 
     def emit(self, event: str, node: MaintenanceNode | None = None, **more: Any) -> None:

@@ -24,6 +24,8 @@ from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel, package
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import condition, repair_check
 from nanny_ops.control.patching.spec import PatchSummary, RebootProof
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
@@ -62,6 +64,7 @@ ACTIVITY: dict[NodeStep, str] = {
     "restore": "bringing the guests back",
     "verify": "checking the gates again",
 }
+BROKEN = "It needs repair after an earlier patch; 'nanny-ops status' says why."
 UNDOING = "undoing the settings of an earlier maintenance"
 REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 
@@ -70,7 +73,7 @@ def advance(run: MaintenanceRun) -> datetime | None:
     """Advance until a step must wait; return the latest time for the next call."""
     _handle_window_end(run)
     if run.progress.state in ("halted", "paused") and run.node is not None:
-        guest.locate(run, run.node)
+        guest.locate(run.tx, run.node)
     next_at = None
     while next_at is None and run.progress.state in ("running", "aborting"):
         node = run.node
@@ -221,18 +224,8 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
         node.reboot_required = True if _has_old_ceph(report) else report.get("reboot_required")
         node.boot_problem = _boot_problem(run, node, restored(report).caution_text(NEXT_BOOT))
     match node.step:
-        case "scan" if why := _why_not_drained(run, node, child, report):
-            node.guests, node.kept_stopped, node.notes = [], [], []
-            run.finish_node(node, "failed", why)
-        case "scan" if run.dry:
-            node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
-            closed = _describe(node.gates)
-            run.finish_node(node, "failed" if closed else "done", closed)
-        case "scan" if node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
-            node.guests, node.kept_stopped, node.notes = [], [], []
-            run.finish_node(node, "done", _why_no_work(run, node, child, report))
         case "scan":
-            run.go(node, "check")
+            _after_scan(run, node, child, report)
         case "evacuate":
             if reading_of(child) is None:
                 node.guests = [maintenance_plan.moved(guest) for guest in node.guests]
@@ -246,6 +239,27 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
             _after_restoration(run, node, child)
 
 
+def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> None:
+    place = maintenance_order.place_of(maintenance_order.agent_of(run, node))
+    repair_check.record(run.tx, place, scan, scan, run.now)
+    if why := _why_not_drained(run, node, scan, report):
+        node.guests, node.kept_stopped, node.notes = [], [], []
+        run.finish_node(node, "failed", why)
+    elif run.dry:
+        node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
+        if _is_broken(run, place):
+            node.notes.append(f"{BROKEN} The maintenance will halt before it is drained.")
+        closed = _describe(node.gates)
+        run.finish_node(node, "failed" if closed else "done", closed)
+    elif node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
+        node.guests, node.kept_stopped, node.notes = [], [], []
+        run.finish_node(node, "done", _why_no_work(run, node, scan, report))
+    else:
+        run.go(node, "check")
+        if _is_broken(run, place):
+            run.halt(node, f"{BROKEN} If you resume, it is patched and may be rebooted all the same.")
+
+
 def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     if node.drained:
         node.reason = child.reason
@@ -253,6 +267,13 @@ def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: Stored
     else:
         node.state, node.changed_settings, run.progress.scope = "pending", [], ""
         run.go(node, "scan")
+
+
+def _is_broken(run: MaintenanceRun, place: Place) -> bool:
+    """Return whether an earlier patch has left a node broken that this maintenance could reboot."""
+    if run.request.halt_on != "verdict" or run.request.reboot == "never" or run.request.policy.repair:
+        return False
+    return condition.at(run.tx, place).state == "needs_repair"
 
 
 def _has_old_ceph(report: Mapping[str, Any]) -> bool:
@@ -347,7 +368,10 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
         return
     rebooted = node.step == "reboot" or (node.step, progress.state) == ("settle", "paused")
     # A pause before the reboot keeps the flag, since its resumption may go straight on to the reboot.
-    ends_noout = _may_have_noout(run, node) and (progress.state == "halted" or node.step in ("reboot", *RETURNING))
+    has_gone_down = (
+        node.step == "reboot" and child is not None and child.started_at and child.outcome != Outcome.BLOCKED
+    )
+    ends_noout = _may_have_noout(run, node) and (progress.state == "halted" or has_gone_down or node.step in RETURNING)
     if (ends_noout or (rebooted and progress.interrupted)) and not maintenance_order.is_outdated(run, node):
         order = replace(maintenance_order.draft(run, node, "start"), expires_at=run.now + LATE_BOOT)
         progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id

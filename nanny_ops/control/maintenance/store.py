@@ -69,6 +69,14 @@ def open_of_team(tx: Tx, team_id: str) -> list[StoredOrder]:
     return [StoredOrder(**row._mapping) for row in tx.connection.execute(_OPEN, {"team": team_id})]
 
 
+def recent(tx: Tx, teams: Collection[str], since: datetime) -> list[StoredOrder]:
+    """Return the maintenances that are open or have ended since an instant, the oldest first; plans are left out."""
+    chosen = operations.c.team_id.in_(teams) & KIND & (operations.c.request["policy"]["mode"].as_string() == "apply")
+    chosen &= operations.c.finished_at.is_(None) | (operations.c.finished_at >= since)
+    query = select(operations).where(chosen).order_by(operations.c.created_at)
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(query)]
+
+
 def busy_scopes(tx: Tx, team_id: str, without: str = "") -> set[str]:
     """Return the clusters and standalone agents in which a maintenance, other than ``without``, holds a node."""
     return {row.scope for row in tx.connection.execute(_SCOPES, {"team": team_id}) if row.id != without} - {""}

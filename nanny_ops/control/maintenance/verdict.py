@@ -15,7 +15,7 @@ def of(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerdict
     return node.verdict or judge(tx, maintenance, node)
 
 
-def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerdict:
+def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode, *, is_halted: bool = False) -> TargetVerdict:
     """Judge a node as the target of a rollout; where nothing was to install, its scan stands for its patch."""
     request = maintenance.request_as(MaintenanceRequest)
     orders = {"patch": node.orders["scan"]} | node.orders if "scan" in node.orders else node.orders
@@ -24,6 +24,8 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode) -> TargetVerd
     state, outcome = {"done": "succeeded"}.get(node.state, node.state), ""
     if last is not None and last.status in {Status.FAILED, Status.EXPIRED} and last.outcome != Outcome.BLOCKED:
         state, outcome = "failed", last.outcome or ""
+    elif state == "running" and is_halted:
+        state = "pending"
     elif state == "failed" and node.drained:
         state = state_after_force(node)
     elif state == "failed" and node.patched:  # a node that has its guests back fails only for its kernel

@@ -9,7 +9,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.findings import finding_service
 from nanny_ops.control.fleet import patch_status
-from nanny_ops.control.maintenance import own_snapshots
+from nanny_ops.control.maintenance import guest, own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
@@ -41,7 +41,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.finding import Finding, headline
-from nanny_ops.protocol.logic import drain_changes, not_running
+from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.report import (
@@ -397,8 +397,11 @@ def _stops(tx: Tx, subject: Subject, *, is_told: bool) -> Iterator[ReportItem]:
         nodes = maintenance_store.progress_of(parent).nodes
         if downtime := maintenance_plan.downtime(nodes):
             yield ReportItem(name="Guests were down", tone="warn", lines=downtime, path=path)
+        last = [gate for node in nodes if node.rebooted for gate in node.gates if gate.name == "ceph"][-1:]
+        if lost := [gate.reason for gate in last if gate.state == "ok" and gate.reason]:
+            yield ReportItem(name="Ceph lacks an OSD", tone="warn", lines=lost, path=path)
         if away := [node.name for node in nodes if node.drained]:
-            lines = drain_changes.left(nodes) or [f"Still in maintenance: {', '.join(away)}."]
+            lines = guest.left(tx, nodes) or [f"Still in maintenance: {', '.join(away)}."]
             yield ReportItem(name="The cluster is not restored", tone="bad", lines=lines, path=path)
 
 

@@ -284,6 +284,13 @@ def _result(facts: _Facts, *, changed: bool) -> Result:
         return Result.NOT_FINISHED
     if patch is None:
         return Result.REBOOTED if facts.reboot else Result.NOT_FINISHED
+    return _of_good_patch(facts, patch, changed=changed)
+
+
+def _of_good_patch(facts: _Facts, patch: Child, *, changed: bool) -> Result:
     if patch.mode == "dry-run":
         return Result.CHECKED
-    return Result.PATCHED if changed or patch.outcome == Outcome.OK else Result.UNCHANGED
+    if changed or patch.outcome == Outcome.OK:
+        return Result.PATCHED
+    has_rebooted_host = facts.target == "host" and facts.reboot is not None and facts.reboot.outcome in GOOD
+    return Result.REBOOTED if has_rebooted_host else Result.UNCHANGED

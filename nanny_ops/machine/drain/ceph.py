@@ -57,8 +57,20 @@ def read_status(cluster: ClusterAccess) -> Row | None:
 
 def has_osds_down(status: Row) -> bool:
     """Return whether an OSD is down that should hold data."""
-    osds = status["osdmap"].get("osdmap", status["osdmap"])
+    osds = _osd_counts(status)
     return bool(osds["num_up_osds"] < osds["num_in_osds"])
+
+
+def lost_osds(cluster: ClusterAccess, status: Row) -> list[str]:
+    """Return a sentence on the OSDs that are down and out, of which no check speaks any more. Raises ProxmoxError."""
+    osds = _osd_counts(status)
+    if osds["num_osds"] in (osds["num_up_osds"], osds["num_in_osds"]):
+        return []
+    tree = [cluster.api.get(f"nodes/{cluster.node}/ceph/osd")["root"]]
+    for branch in tree:
+        tree.extend(branch.get("children") or ())
+    names = sorted({leaf["name"] for leaf in tree if leaf.get("status") == "down" and not leaf.get("in")})
+    return [f"Down, and taken out of Ceph: {first_of(names, _DETAILS)}."] if names else []
 
 
 def has_all_copies(status: Row) -> bool:
@@ -72,7 +84,7 @@ def problems(status: Row) -> Iterator[str]:
     if health["status"] != "HEALTH_OK" and not health["checks"]:
         yield f"Ceph reports {health['status']}."
     if has_osds_down(status):
-        osds = status["osdmap"].get("osdmap", status["osdmap"])
+        osds = _osd_counts(status)
         detail = _detail(health["checks"].get(_OSD_DOWN, {}))  # also that of a muted check
         yield f"Only {osds['num_up_osds']} of {osds['num_in_osds']} OSDs are up{detail}."
         blocking.pop(_OSD_DOWN, None)
@@ -89,11 +101,17 @@ def advice(status: Row, *, can_spare: bool) -> Iterator[str]:
         for flag in sorted(_flags(flags) - HARMLESS_FLAGS):
             name = "pause" if flag in ("pauserd", "pausewr") else flag
             yield f"The flag {flag} stays until somebody runs 'ceph osd unset {name}'."
-    if has_osds_down(status):
-        yield "Start each OSD that is down, or replace it."
+    osds = _osd_counts(status)
+    lacks_osd = osds["num_up_osds"] < osds["num_osds"] and not has_all_copies(status)
+    if lacks_osd or "MON_DOWN" in blocking:
+        yield "If a daemon stays down, start or replace it."
     elif can_spare and has_all_copies(status):
         for name in blocking:
             yield f"If you know {name} to be harmless, 'ceph health mute {name} 4h' lets it pass."
+
+
+def _osd_counts(status: Row) -> Row:
+    return dict(status["osdmap"].get("osdmap", status["osdmap"]))
 
 
 def _unclean_groups(status: Row) -> list[Row]:

@@ -79,9 +79,9 @@ class Evacuation:
         """Start the guests that the reboot has stopped, and let Ceph heal. Raises MachineError, OSError."""
         self._cluster.wait(self._booted, BOOT)
         self._start_all()
-        if NOOUT in self._journal.entries:
+        if NOOUT in self._journal.entries and not self._spec.without_reboot:
             self._cluster.wait(self._osds_are_up, min(OSD_START, self._migrator.seconds_left))
-            self._clear_noout()
+        self._clear_noout()
 
     def _osds_are_up(self) -> bool:
         with suppress(*UNREADABLE):

@@ -46,15 +46,18 @@ def ceph_gate(cluster: ClusterAccess, *, needs_health: bool, rebooting: bool) ->
         if (status := ceph.read_status(cluster)) is None:
             return Gate(name="ceph")
         problems.extend(ceph.problems(status))
+        lost = ceph.lost_osds(cluster, status)
         objection = ceph_spare.objection(cluster, status) if rebooting else None
         advice = list(ceph.advice(status, can_spare=objection is None))
     except UNREADABLE as error:
         return unknown("ceph", error, problems)
+    if objection is None and not (problems and needs_health):
+        return gate("ceph", lost, "ok")
     if objection is None:
-        return gate("ceph", [*problems, *advice] if needs_health else [])
+        return gate("ceph", [*lost, *problems, *advice])
     if objection.remedy:
         return gate("ceph", [objection.reason, "Waiting cannot end this.", f"{objection.remedy}."], "failed")
-    return gate("ceph", [objection.reason, *problems, *advice])
+    return gate("ceph", [objection.reason, *lost, *problems, *advice])
 
 
 def unknown(name: GateName, error: Exception, problems: list[str]) -> Gate:

@@ -42,8 +42,8 @@ def _settings(node: MaintenanceNode) -> list[str]:
     found = []
     if NOOUT in settings:
         found.append(
-            f"Ceph's flag noout was still set at the last answer of {node.name}, and keeps Ceph from rebuilding lost "
-            "copies; 'ceph osd unset noout' clears it."
+            f"Ceph's flag noout is still set, so no lost copy is rebuilt. {node.name} clears it after a reboot "
+            "or a halt; otherwise run 'ceph osd unset noout'."
         )
     if HA_MODE in settings:
         found.append(f"{node.name} is still in HA maintenance mode.")

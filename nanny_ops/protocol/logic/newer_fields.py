@@ -65,6 +65,8 @@ PATHS = frozenset(
         "/api/schedules",
     }
 )
+#: Request -> the fields whose default there differs between releases, so that each value is a choice.
+ALWAYS_SENT = {"/api/maintenances": frozenset({"halt_on"})}
 #: The fields of those requests that hold further records.
 _RECORDS = frozenset({"exclude", "maintenance", "order", "policy", "rings", "select"})
 #: A new schedule or rollout may get careful values for these if they are left out, so there a default is a choice.
@@ -84,8 +86,8 @@ def to_create(path: str, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the body of a POST without the newer fields that have their defaults."""
     if path not in PATHS:
         return dict(request)
-    if path == "/api/maintenances":  # its ``halt_on`` has another default
-        return _without_defaults(request, {}, frozenset({"halt_on"}))
+    if path in ALWAYS_SENT:
+        return _without_defaults(request, {}, ALWAYS_SENT[path])
     if path == "/api/schedules" or request.get("careful", False) is not False:
         return _without_defaults(request, {}, _CAREFUL)
     # Rollouts know ``careful`` since 0.7.0. It is not in ADDED, because for a schedule false is a choice.

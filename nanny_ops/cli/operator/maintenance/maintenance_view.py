@@ -7,7 +7,7 @@ from typing import Any
 import typer
 
 from nanny_ops.cli.terminal.exit_code import FAILED, INTERRUPTED
-from nanny_ops.cli.terminal.table import Column, age, show, show_one
+from nanny_ops.cli.terminal.table import Column, age, shortened, show, show_one
 from nanny_ops.cli.terminal.value_format import format_duration, printable
 from nanny_ops.client import Client
 from nanny_ops.protocol.logic import drain_changes
@@ -118,7 +118,7 @@ def _blocked(node: MaintenanceNode, gate: str) -> bool:
 
 def _next(found: Maintenance) -> str:
     if "resume" in found.actions:
-        return "'nanny-ops node patch resume' continues; 'abort' migrates the guests back."
+        return f"'nanny-ops node patch resume {shortened(found.id)}' continues; 'abort' migrates the guests back."
     return "'nanny-ops node patch NODE... --apply' runs it." if _is_plan(found) and found.state == "completed" else ""
 
 

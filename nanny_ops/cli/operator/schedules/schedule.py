@@ -135,14 +135,12 @@ def add(
         raise SettingsError("Give either a time, as in 'nanny-ops schedule add all-guests sat 02:00', or --window.")
     typed, is_careful = typed_options(context), bool(start) if careful is None else careful
     given["apply"] = apply
-    terms = careful_defaults.schedule if is_careful else dict
+    terms = careful_defaults.schedule if is_careful else careful_defaults.plain_schedule
     request = terms(
-        (schedule_option.given_terms(typed) if is_careful else to_terms(given))
+        (schedule_option.given_terms(typed) if is_careful else schedule_option.plain_terms(given, typed))
         | _without_none(name=name, description=description, offline=offline)
         | {"maintenance": schedule_option.to_maintenance(None, typed)}
     )
-    if request["maintenance"] is not None and "halt_on" not in typed:
-        request["halt_on"] = "verdict"
     request |= _when(window, start, length, time_zone) | ({"careful": True} if is_careful else {})
     if not (request.get("select") or request.get("all")):
         raise SettingsError("Select the targets with --guest, --tag, --node or the like, or give --all.")

@@ -49,6 +49,14 @@ def given_terms(typed: Mapping[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in request.items() if value != {}}
 
 
+def plain_terms(given: dict[str, Any], typed: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of all options; a maintenance has a default of its own for ``halt_on``."""
+    request = to_terms(given)
+    if typed.get("maintenance") and "halt_on" not in typed:
+        del request["halt_on"]
+    return request
+
+
 def to_maintenance(
     old: Mapping[str, Any] | None, typed: Mapping[str, Any], unset: Collection[str] = ()
 ) -> dict[str, Any] | None:

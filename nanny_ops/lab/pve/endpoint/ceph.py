@@ -79,6 +79,18 @@ def metadata(api: Api, _call: Call) -> Any:
     return found
 
 
+def osd_tree(api: Api, _call: Call) -> Any:
+    """Return the OSDs below their hosts; this reply was not recorded. Raises Refusal."""
+    now, hosts = _look(api), []
+    for node in api.cluster.nodes:
+        osds = [
+            {"name": osd, "type": "osd", "status": "down" if osd in now.down else "up", "in": int(osd in now.osds_in)}
+            for osd in now.daemons("osd", node)
+        ]
+        hosts.append({"name": node, "type": "host", "children": osds})
+    return {"root": {"children": [{"name": "default", "type": "root", "children": hosts}]}}
+
+
 def safety(api: Api, call: Call) -> Any:
     """Return whether one daemon may be stopped. Raises Refusal."""
     now, service, name = _look(api), call.text("service"), call.text("id")
@@ -169,6 +181,7 @@ ROUTES = (
     Route("GET", "/nodes/{node}/ceph/status", status),
     Route("GET", "/cluster/ceph/flags/{flag}", flag),
     Route("PUT", "/cluster/ceph/flags/{flag}", set_flag),
+    Route("GET", "/nodes/{node}/ceph/osd", osd_tree),
     Route("GET", "/nodes/{node}/ceph/pool", pools),
     Route("GET", "/cluster/ceph/metadata", metadata),
     Route("GET", "/nodes/{node}/ceph/cmd-safety", safety),

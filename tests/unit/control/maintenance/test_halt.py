@@ -3,6 +3,7 @@
 import pytest
 
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
+from nanny_ops.machine.drain import evacuation
 from nanny_ops.protocol.logic import drain_changes
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
@@ -52,6 +53,43 @@ def test_ceph_heals_after_an_osd_has_not_started(site: Site, ceph: Ceph) -> None
     assert site.pve.ceph().groups().keys() == {CLEAN}
     site.do("resume")
     assert site.after().outcome == "ok"
+    assert "Down, and taken out of Ceph: osd.3." in admin.mails()[-1].partition("NEEDS ATTENTION")[2]
+
+
+def test_an_osd_is_still_named_when_ceph_has_taken_it_out_and_cannot_heal(site: Site) -> None:
+    site.pve.state.ceph = ceph = Ceph()
+    site.after_boot = lambda _node: ceph.dead.add("osd.0")
+    site.before_job = lambda _node, _step: site.pve.rounds(30)
+    site.patch("pve1", wait_seconds=120)
+    assert "Down, and taken out of Ceph: osd.0." in site.after().reason
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("step", "waits"), [("apply", False), ("reboot", True)])
+def test_only_a_node_that_has_rebooted_waits_for_osds(site: Site, ceph: Ceph, step: str, waits: bool) -> None:
+    def kill(_node: str, now: str = "reboot") -> None:
+        if now == step:
+            ceph.dead.add("osd.3")
+
+    began = site.pve.time
+    setattr(site, "after_boot" if waits else "before_job", kill)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(evacuation, "OSD_START", 2000)
+        site.patch("pve1", wait_seconds=1)
+        site.run()
+    assert ceph.flags == set()
+    assert (site.pve.time - began > 2000) is waits
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("dead", "flags"), [({"mon.pve3"}, {"noout"}), (set(), set())])
+def test_a_pause_keeps_the_flag_only_for_a_reboot_that_is_still_to_come(site: Site, ceph: Ceph, dead, flags) -> None:
+    site.patch("pve1")
+    site.reach("reboot")
+    ceph.dead = dead
+    site.do("pause")
+    site.run()
+    assert ceph.flags == flags
 
 
 @pytest.mark.safeguard
@@ -105,11 +143,13 @@ def test_a_forced_abort_blames_no_kernel_and_a_maintenance_without_updates_undoe
     assert "'ceph osd unset noout'" in mail
     assert "kernel" not in mail
     assert "failed" not in mail
+    assert AWAY in admin.status()
 
     site.machines["pve1"].packages, site.machines["pve1"].reboot_required = {}, False
     site.patch("pve2", "pve1")
     assert site.after().outcome == "ok"
     assert ceph.flags == site.pve.state.ha_maintenance == set()
+    assert AWAY not in admin.status()
 
 
 @pytest.mark.parametrize(("reboot", "outcome"), [("if-required", "blocked"), ("never", "ok")])

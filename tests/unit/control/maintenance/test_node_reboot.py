@@ -126,6 +126,9 @@ def test_the_dry_run_has_the_answer_of_the_node(site: Site) -> None:
     assert "cannot spare" in dry_run(site, force=True)
     site.silent.add("pve1")
     assert dry_run(site).startswith(node_reboot.UNKNOWN)
+    site.report("main", body=HAS_CEPH)
+    with pytest.raises(Conflict, match="unknown"):
+        dry_run(site)
     assert site.changes() == []
 
 

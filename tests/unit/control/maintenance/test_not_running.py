@@ -26,12 +26,15 @@ def has_only(nodes: Nodes, found: dict) -> None:
 
 @pytest.mark.parametrize("is_installed", [False, True])
 def test_old_daemons_of_ceph_get_their_reboot(nodes: Nodes, is_installed: bool) -> None:
+    admin = Admin(nodes)
     has_only(nodes, OLD_CEPH)
+    nodes.machines["pve1"].outcome = "nothing_to_do" if is_installed else "ok"
     if not is_installed:
         nodes.machines["pve1"].packages, nodes.machines["pve1"].probed = {"ceph-osd": "18.2.8"}, {}
     nodes.patch("pve1")
     assert nodes.after().outcome == "ok"
     assert nodes.changes() == CHANGES
+    assert "pve1: rebooted" in admin.mails()[-1]
     assert is_up_to_date(nodes)
 
 

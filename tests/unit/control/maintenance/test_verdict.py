@@ -1,5 +1,7 @@
 """What a maintenance does with the verdict of a node."""
 
+from dataclasses import replace
+
 import pytest
 
 from nanny_ops.protocol.logic import careful, newer_fields
@@ -29,6 +31,35 @@ def test_a_broken_node_is_not_rebooted_by_default(nodes: Nodes) -> None:
     nodes.patch("pve1", "pve2")
     assert nodes.after().state == "halted"
     assert nodes.changes() == ["evacuate", "apply"]
+    assert "running" not in codes(nodes.after().nodes[0])
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("is_repaired", "terms", "state"),
+    [
+        (False, {}, "halted"),
+        (True, {}, "completed"),
+        (False, {"policy": {"mode": "apply", "repair": True}}, "completed"),
+        (False, {"halt_on": "outcome"}, "completed"),
+        (False, {"reboot": "never"}, "completed"),
+    ],
+)
+def test_the_next_maintenance_halts_before_it_drains_a_node_that_is_still_broken(
+    nodes: Nodes, is_repaired, terms, state
+):
+    node = nodes.machines["pve1"]
+    node.service_changes = [replace(SOCKET, kind="unit", name="nfs-server.service", how="failed")]
+    nodes.patch("pve1", reboot="never", halt_on="outcome")
+    nodes.run()
+    node.service_changes, node.packages, nodes.jobs = [], {"tzdata": "2"}, []
+    node.healthy = is_repaired
+    nodes.patch("pve1", **terms)
+    assert nodes.after().state == state
+    if state == "halted":
+        assert nodes.changes() == []
+        nodes.do("resume")
+        assert nodes.after().nodes[0].rebooted
 
 
 @pytest.mark.safeguard

@@ -41,6 +41,8 @@ AGENT_FIELDS = {
     "appliance": "",
     "pending_changes": [],
     "applied_changes": [],
+    "served_storages": [],
+    "incoming_backup": "",
     "evidence": [],
     "suspects": [],
     "port_owners": [],
