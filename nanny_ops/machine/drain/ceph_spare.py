@@ -65,7 +65,8 @@ def _for_osds(cluster: ClusterAccess, status: Row, own: list[str]) -> Objection 
             reason = f"Ceph cannot spare all OSDs of this node at once: {error.message}."
     if not reason:
         return None
-    if not ceph.has_all_copies(status):
+    # Before and after the question, since an OSD may have failed or come back meanwhile.
+    if not all(look and ceph.has_all_copies(look) for look in (status, ceph.read_status(cluster))):
         return Objection(reason)
     pools = cluster.api.get(f"nodes/{cluster.node}/ceph/pool")
     if tight := [pool for pool in pools if pool["size"] <= pool["min_size"]]:
@@ -74,8 +75,6 @@ def _for_osds(cluster: ClusterAccess, status: Row, own: list[str]) -> Objection 
             f"Ceph cannot spare the OSDs of this node, since a pool needs all its copies: {first_of(named, NAMED)}."
         )
         return Objection(reason, "Raise the pool's size above its min_size")
-    if not ceph.has_all_copies(ceph.read_status(cluster) or status):  # an OSD has failed since the first look
-        return Objection(reason)
     return Objection(reason, "Give each pool a CRUSH rule that keeps its copies on different nodes")
 
 

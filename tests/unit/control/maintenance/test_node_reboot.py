@@ -189,3 +189,12 @@ def test_a_client_that_starts_during_the_patch_halts_the_maintenance_before_the_
     site.report("web2", status="running")
     assert site.after().state == "halted"
     assert site.begun("reboot") == []
+
+
+@pytest.mark.parametrize(("status", "rebooted"), [("running", []), ("stopped", ["pve1"])])
+def test_a_rollout_reboots_no_node_while_its_guest_serves_running_disks(site: Site, status: str, rebooted) -> None:
+    share(site, "web1")
+    site.report("web1", status=status)
+    rollout(site)
+    site.run()
+    assert site.begun("reboot") == rebooted

@@ -49,7 +49,7 @@ def test_the_next_maintenance_halts_before_it_drains_a_node_that_is_still_broken
     nodes: Nodes, is_repaired, terms, state
 ):
     node = nodes.machines["pve1"]
-    node.service_changes = [replace(SOCKET, kind="unit", name="nfs-server.service", how="failed")]
+    node.service_changes = [replace(SOCKET, kind="service", name="nfs-server.service", how="failed")]
     nodes.patch("pve1", reboot="never", halt_on="outcome")
     nodes.run()
     node.service_changes, node.packages, nodes.jobs = [], {"tzdata": "2"}, []

@@ -200,4 +200,13 @@ def test_a_release_upgrade_needs_the_guests_on_it_stopped(sim: SimulatedFleet) -
     with pytest.raises(Conflict, match="running guests: wiki"):
         sim.database.write_now(lambda tx: upgrade.place(tx, PERSON, request, "", sim.now))
     sim.report("wiki", status="stopped")
+    with pytest.raises(Conflict, match="--rollback never"):
+        upgrade._spare_storages(storage_server.Served(["nfs"]), replace(request, rollback="auto"))
+    upgrade._spare_storages(storage_server.Served(), replace(request, rollback="auto"))
     assert sim.database.write_now(lambda tx: upgrade.place(tx, PERSON, request, "", sim.now))[1]
+
+
+def test_a_client_that_was_last_seen_stopped_counts_while_nobody_reports_it(sim: SimulatedFleet) -> None:
+    serve(sim, NFS)
+    sim.report("wiki", status="stopped", unknown_since=sim.now)
+    assert served(sim) == (["nfs"], ["wiki"])

@@ -1,12 +1,16 @@
 """The check before a node's reboot, for a single order and for one that nobody attends."""
 
+from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
-from nanny_ops.errors import ProxmoxUnreachable
+from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain import reboot_check
+from nanny_ops.machine.drain.gate import read_gate
+from nanny_ops.machine.interface.verbs import RebootJob
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.drain import DrainSpec
 from tests.fakes.simulated_pve import NODES, SimulatedPve
@@ -97,6 +101,33 @@ def test_a_single_node_reboots_whatever_its_ceph_says(tmp_path: Path) -> None:
     pve = cluster_of(1, tmp_path)
     pve.state.ceph = Ceph(dead={"osd.0"})
     assert closed(pve) == closed(pve, keep_quorum=True) == ""
+    pve.state.ceph = Ceph(pools={"vms": (1, 1)})
+    assert read_gate(pve.access(), "ceph").state == "ok"
+
+
+def test_a_guest_reboots_although_its_node_could_not(tmp_path: Path) -> None:
+    pve, job = cluster_of(3, tmp_path), RebootJob(job_id="r", vmid=None, reason="", timeout_seconds=60)
+    pve.state.ceph = Ceph(dead={"osd.2"})
+    assert reboot_check.objection_to(job, pve.access())
+    assert not reboot_check.objection_to(replace(job, vmid=101), pve.access())
+
+
+@pytest.mark.parametrize(
+    ("ceph", "error", "states"),
+    [(None, "corosync is down", []), (SIX, "Error EBUSY: unsafe", ["failed"]), (SIX, "timed out", ["unknown"])],
+)
+def test_only_a_program_whose_answer_matters_can_forbid_a_single_order(tmp_path: Path, ceph, error, states) -> None:
+    pve = cluster_of(3, tmp_path)
+    pve.state.ceph, cluster = ceph and Ceph(**ceph), pve.access()
+    cluster.output = Mock(side_effect=ProxmoxError(error))
+    assert [gate.state for gate in reboot_check.closed_gates(cluster)] == states
+
+
+def test_an_osd_that_fails_during_the_check_is_no_fault_of_the_layout(tmp_path: Path) -> None:
+    pve = cluster_of(3, tmp_path)
+    pve.state.ceph = ceph = Ceph()
+    pve.before_request = lambda _method, path: ceph.dead.update(["osd.2"] if "cmd-safety" in path else [])
+    assert closed(pve) == "ceph waiting"
 
 
 @pytest.mark.parametrize(("part", "answer"), [("ha/status", "quorum unknown"), ("cmd-safety", "ceph unknown")])

@@ -37,6 +37,12 @@ def test_the_addresses_of_a_server(row: dict[str, Any], expected: list) -> None:
     assert [one.addresses for one in remote_storages(rows, resolver({"nas.example": ["192.0.2.9"]}))] == expected
 
 
+@pytest.mark.parametrize(("content", "takes_disks"), [("images", True), ("rootdir", True), ("iso,vztmpl", False)])
+def test_a_share_takes_the_disks_of_vms_or_of_containers(content: str, takes_disks: bool) -> None:
+    row = {"storage": "share", "type": "nfs", "server": "192.0.2.9", "content": content}
+    assert [one.takes_disks for one in remote_storages([row], resolver({}))] == [takes_disks]
+
+
 def test_lvm_on_iscsi_has_the_server_of_its_base() -> None:
     rows = [
         {"storage": "luns", "type": "iscsi", "portal": "192.0.2.8", "content": "none"},
