@@ -149,12 +149,8 @@ def tile(site: Site) -> dict[str, int]:
 def test_an_example_undoes_a_blank_page_and_fails_if_it_may_not(
     site: Site, example: Callable[..., tuple[int, str]]
 ) -> None:
-    searches = example is cron  # the search for the guilty update takes most of the time, and is the same for all
-    if not searches:
-        guest = site.lab.power.simulated(WEB)
-        guest.write_packages([Package(one.name, one.candidate, one.candidate) for one in guest.packages()])
     site.offer("1.2-1")
-    assert (len(site.pending(WEB)) > 1) is searches
+    assert len(site.pending(WEB)) > 1
     code, printed = example(site, rolls_back=True)
     assert code == 0, printed
     assert site.page() == CONTENT
