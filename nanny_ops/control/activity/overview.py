@@ -44,6 +44,7 @@ from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import Finding
+from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.schedule import Schedule
@@ -170,7 +171,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
 
 def _left(tx: Tx, progress: dict[str, maintenance_store.Progress]) -> dict[str, list[str]]:
     """Return what each maintenance has left, on the nodes that no later one has done or drained."""
-    last = {}
+    last: dict[str, tuple[str, MaintenanceNode]] = {}
     for key, found in progress.items():
         last |= {node.agent_id: (key, node) for node in found.nodes if node.drained or node.state == "done"}
     at_rest = (*STOPPED, "aborted")
