@@ -6,6 +6,7 @@ They fill ``unprotected``, ``lost`` and ``not_updated``; whatever judges a patch
 from collections.abc import Sequence
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.patching.store import caveat_store
@@ -20,13 +21,16 @@ UNPROTECTED, LOST = "Patched without a snapshot or backup", "Lost a service"
 MAX_TEXT = 1000
 
 
-def why_unprotected(order: StoredOrder, metadata: ResultMetadata, outcome: Outcome) -> str:
+def why_unprotected(tx: Tx, order: StoredOrder, metadata: ResultMetadata, outcome: Outcome) -> str:
     """Return why a result's patch had no protection; empty if it had one, asked for none, or changed nothing."""
     spec = order.request_as(PatchSpec)
     protection = metadata.report.protection if metadata.report else None
     if spec.mode != "apply" or spec.protect == "none" or (protection and protection.kind != "none"):
         return ""
     if not (metadata.package_list or outcome in {Outcome.OK, Outcome.PARTIAL}):
+        return ""
+    parent = order_store.find(tx, order.parent_id) if order.parent_id and order.vmid is None else None
+    if parent is not None and parent.kind == "maintenance":  # it patches only nodes, which never have one
         return ""
     if protection and protection.why_not:
         return protection.why_not

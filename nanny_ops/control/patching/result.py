@@ -184,7 +184,7 @@ def ingest(
     _emit_rest(tx, order, metadata.report, outputs, now)
     kept = _kept(order, metadata, receipt) | image.summary(order, metadata.report)
     kept |= updater.summary(order, metadata.report)
-    if cause := _cleaned(caveats.why_unprotected(order, metadata, outcome)):
+    if cause := _cleaned(caveats.why_unprotected(tx, order, metadata, outcome)):
         kept["unprotected"], reason = cause, f"{reason} {caveats.UNPROTECTED}: {cause}".strip()
     changes = [_plain(change) for change in metadata.package_list]
     found = status_update.remember_installed(tx, order, metadata, now)

@@ -58,10 +58,6 @@ class OrderRow(Protocol):
         """Its kind."""
 
     @property
-    def target(self) -> str:
-        """``host``, or a guest such as ``lxc:101``."""
-
-    @property
     def status(self) -> str:
         """Its status."""
 
@@ -100,7 +96,7 @@ class OrderFacts:
     applies: bool = True
     has_probes: bool = False
     package_count: int = 0
-    #: Why it ran without the snapshot or backup that it asked for; empty for a host, which never has one.
+    #: Why it ran without the snapshot or backup that it asked for.
     unprotected: str = ""
     #: Why it has not updated the images that it was asked to.
     images_obstacle: str = ""
@@ -121,7 +117,7 @@ class OrderFacts:
             applies=order.request.get("mode") == "apply",
             has_probes=bool(order.request.get("probes")),
             package_count=result.get("package_count") or 0,
-            unprotected="" if order.target == "host" else result.get("unprotected", ""),
+            unprotected=result.get("unprotected", ""),
             images_obstacle=result.get("images_obstacle", ""),
             updaters_obstacle=result.get("updaters_obstacle", ""),
             report=restored(report or {}),
