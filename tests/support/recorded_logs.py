@@ -37,12 +37,12 @@ def answer(
     outside = f"""
         date() {{ command date -d @{now} "$@"; }}
         timeout() {{ shift; "$@"; }}
+        gzip() {{ command gzip "$@" | sed 's|(now - oldest) / 60|30000000|'; }}
         journalctl() {{ {shutil.which("journalctl")} -D "$NANNY_ROOT/var/log/journal" "$@"; }}
         systemctl() {{ cat "$NANNY_ROOT/timers"; }}
-        docker() {{ cat "$NANNY_ROOT/docker-$1"; }}
+        docker() {{ case $* in *.Mounts*) set -- mounts ;; esac; cat "$NANNY_ROOT/docker-$1"; }}
         logread() {{ cat "$NANNY_ROOT/logread"; }}
     """
-    script = script.replace("(now - oldest) / 60", "30000000")
     environ = {"PATH": path_for(shell), "NANNY_ROOT": str(root), "TZ": "JST-9"}
     argv = [*shell, "-c", outside + script, *arguments]
     done = subprocess.run(argv, env=environ, capture_output=True, timeout=TIME_LIMIT, check=False)

@@ -1,11 +1,7 @@
 # shellcheck shell=sh disable=SC2016,SC2086
 # Print how Docker's containers are doing; container.py reads the rows. With --prove, also whether one can be started.
-export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
-# Asking an engine that was stopped on purpose would start it through its socket.
-engine=$(grep -slx dockerd /proc/[0-9]*/comm | cut -d / -f 3 | sort -n | while read -r pid; do
-    [ "$(readlink "/proc/$pid/ns/pid" || :)" != "$(readlink /proc/self/ns/pid)" ] || echo "$pid"
-done | head -n 1)
-if [ -z "$engine" ] || [ ! -S /var/run/docker.sock ] || ! command -v docker >/dev/null; then echo end; exit; fi
+export LC_ALL=C
+engine=$(docker_engine) || { echo end; exit; }
 ids=$(timeout 20 docker ps -a --format '{{.State}} {{.ID}}') || { printf 'engine\t%s\t\nend\n' "$engine"; exit; }
 ids=$(echo "$ids" | sort -srk 1,1 | head -n 250 | cut -d ' ' -f 2) # those that run come first
 fields='{{printf "%.12s" .Id}}|{{.Name}}|{{with .State}}{{.Status}}|{{.Pid}}|{{.ExitCode}}|{{printf "%.19s|%.19s" .StartedAt .FinishedAt}}'

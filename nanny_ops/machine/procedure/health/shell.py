@@ -1,5 +1,7 @@
 """The shell scripts of this folder, as queries that run inside a target."""
 
+import base64
+import gzip
 import shlex
 from functools import cache
 from pathlib import Path
@@ -11,9 +13,12 @@ from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
+    "containers": ("docker",),
     "listeners": ("sites",),
-    "logs/sources": tuple(
-        f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events", "tallies")
+    "logs/sources": (
+        "docker",
+        "logs/places",
+        *(f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events", "tallies")),
     ),
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),
@@ -48,9 +53,16 @@ def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd
     text = _text(name)
     if name in _ASK_INIT:
         text = f"{_init_functions(has_systemd=has_systemd)}\n{text}"
-    elif name == "logs/sources" and not has_systemd:  # all those functions would make it too long for a VM
-        text = f"{compact(INIT_SCRIPTS.read_text('ascii'))}\n{text}"
+    elif name == "logs/sources":
+        text = _packed(text if has_systemd else f"{compact(INIT_SCRIPTS.read_text('ascii'))}\n{text}")
     return Query(argv=["sh", "-c", text, Path(name).name, *arguments], seconds=seconds, max_output=max_output)
+
+
+@cache
+def _packed(script: str) -> str:
+    """Return a script that unpacks and runs a longer one; a VM's guest agent takes only 64 KiB after encoding."""
+    packed = base64.b64encode(gzip.compress(script.encode(), mtime=0)).decode()
+    return f'eval "$(echo {packed} | base64 -d | gzip -dc)"'
 
 
 @cache

@@ -66,7 +66,8 @@ def with_own_work(days: GoodDays, spans: Sequence[tuple[int, int]]) -> GoodDays:
 
 def _has_begun_to_fail(found: symptoms.Symptom) -> bool:
     had_only_worked = found.counts_before.good > 0 and not found.counts_before.bad
-    return not found.is_weak and (found.state == "fails" or (had_only_worked and found.counts_since.streak > 0))
+    fails = found.state == "fails" or (had_only_worked and found.counts_since.streak > 0)
+    return fails and found.ability != "error_line"
 
 
 def _to_symptom(found: symptoms.Symptom) -> Symptom:
@@ -84,7 +85,7 @@ def _to_symptom(found: symptoms.Symptom) -> Symptom:
         count_before=Tally(good=before.good, bad=before.bad),
         count_since=Tally(good=since.good, bad=since.bad),
         quote=found.quote,
-        is_weak=found.is_weak,
+        is_weak=found.ability == "error_line",
         strangers_can_cause=found.ability != "job",
     )
     last_success = since.last_good or before.last_good

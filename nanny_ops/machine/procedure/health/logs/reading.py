@@ -38,6 +38,8 @@ class Reading:
     sampled: dict[str, tuple[int, int]] = field(default_factory=dict)
     #: The target's clock; 0 if the whole reading has failed.
     time: int = 0
+    #: A sentence for the admin's own jobs whose outcome no log shows.
+    unwatched: list[str] = field(default_factory=list)
 
 
 def query(
@@ -109,4 +111,5 @@ def _why_unread(answer: QueryResult) -> str:
         return "The reading took too long."
     if not answer.complete:
         return "The answer is too large."
-    return f"The answer is incomplete, with exit code {answer.code}; the reading needs /proc, awk, find and timeout."
+    needs = "/proc, awk, base64, find, gzip and timeout"
+    return f"The answer is incomplete, with exit code {answer.code}; the reading needs {needs}."

@@ -62,39 +62,13 @@ system_log() {
     [ -f "$root/var/log/syslog" ] || [ -f "$root/var/log/messages" ] || say unread missing ''
 }
 
-# Print "open container:NAME PATH"; only the default driver has a path. Asking a stopped engine would start it.
-ask_docker() { HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock timeout 5 docker "$@"; }
-containers() {
-    grep -qsx dockerd "$root/proc/$(cat "$root/var/run/docker.pid")/comm" || return 0
-    ids=$(ask_docker ps -q -n 40) || return
-    [ -z "$ids" ] || ask_docker container inspect -f 'open container:{{slice .Name 1}} {{.LogPath}}' $ids
+# Print "container:NAME PATH" for the output of each container; only the default driver has a path.
+container_outputs() {
+    docker_runs || return 0
+    ids=$(timeout 5 docker ps -q -n 40) || return
+    [ -z "$ids" ] || timeout 5 docker container inspect -f 'container:{{slice .Name 1}} {{.LogPath}}' $ids
 }
-# Print "open SERVICE PATH" for the logs that services write, wherever those are.
-open_logs() {
-    { echo "$processes"; timeout 10 ls -l "$root/proc/self/fd" $(echo "$processes" | sed -n "s|^\([0-9]*\) .*|$root/proc/\1/fd|p"); } | awk '
-        /^[0-9]+ / { service[$1] = $2 }
-        /\/fd:$/ { name = service[part[split($0, part, "/") - 1]] }
-        /^l.w/ && name != "" && name !~ /^(docker|containerd|lxc|pve-container|nanny-)/ {
-            is_output = / [12] -> /; sub(/^[^>]*> /, "")
-            if (/^\// && !/^\/(dev|proc)\/|\(deleted\)$|\.journal$/ && (is_output || /[._]log$|\/logs?\//) && !seen[$0]++ && ++n <= 100) print "open", name, $0
-        }'
-}
-list() { timeout 15 find "$@" -type f -size +0 -mmin "-$(((now - oldest) / 60))" -exec stat -c 'file %Y %s %n' {} +; }
-list_files() {
-    list "$root/var/log/" -maxdepth 3 ! -path '*/pve/tasks/*'
-    # Only the usual places of an application are searched, since its folder may hold millions of files.
-    set --
-    for folder in "$root"/opt/* "$root"/srv/* "$root"/var/www/* "$root"/var/lib/*; do
-        for place in "$folder"/*.log "$folder"/*.log.* "$folder"/data/*.log "$folder"/log "$folder"/logs "$folder"/data/log \
-            "$folder"/data/logs "$folder"/storage/logs "$folder"/var/log; do
-            [ ! -e "$place" ] || [ $# -ge 300 ] || set -- "$@" "$place"
-        done
-    done
-    printf '%s\n' "$open" | {
-        while read -r _ _ file; do [ -z "$file" ] || set -- "$@" "$file" "$file"[-.]*; done
-        [ $# = 0 ] || list "$@" -maxdepth 1
-    }
-}
+list_files() { find_logs "$open" -size +0 -mmin "-$(((now - oldest) / 60))" -exec stat -c 'file %Y %s %n' {} +; }
 read_piece() { # file, first block, blocks
     case $1 in
         *.gz) unpack=gzip ;; *.xz) unpack=xz ;; *.bz2) unpack=bzip2 ;; *.zst) unpack=zstd ;;
@@ -104,7 +78,7 @@ read_piece() { # file, first block, blocks
     { $unpack -dc <"$1" || say unread failed "${1#"$root"}"; } | head -c $(($3 * 4096))
 }
 read_files() {
-    { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" "$old_sizes"; list_files | sort -k 2,2nr; } |
+    { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" | sed 's/^/open /'; printf '%s\n' "$old_sizes"; list_files | sort -k 2,2nr; } |
         awk -v budget=$BLOCKS -v root="$root" -v syslog=$syslog "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
         if [ "$form" = left ]; then say unread many ''; continue; fi
         say "$form" "$owner" "$name" "$written" "$old"
@@ -129,12 +103,12 @@ all_logs() {
     echo "$processes" | while read -r pid name; do say program "${name%%[@.]*}" "$name"; done
     echo "$processes" | while read -r pid name; do read -r program <"$root/proc/$pid/comm" && say program "$program" "$name"; done
     system_log
-    open=$(open_logs; containers) || say unread failed Docker
+    open=$(echo "$processes" | open_logs; container_outputs) || say unread failed Docker
     read_files
-    for name in $(printf '%s\n' "$open" | awk 'NF == 2 { print $2 }'); do
+    for name in $(printf '%s\n' "$open" | awk 'NF == 1'); do
         say file "$name" "$name"
         say partial "$name"
-        ask_docker logs -t --tail 500 "${name#*:}" 2>&1 || say unread failed "$name"
+        timeout 5 docker logs -t --tail 500 "${name#*:}" 2>&1 || say unread failed "$name"
     done
     say end
 }

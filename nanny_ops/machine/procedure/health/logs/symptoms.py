@@ -42,17 +42,16 @@ class Symptom:
     text: str
     before_text: str
     quote: str
-    #: The files that its error lines or its command name.
+    #: The files that its errors name.
     paths: tuple[str, ...]
     counts_before: Counts
     counts_since: Counts
-    #: Whether a proxy only says that the server behind it is away, which the admin may have stopped.
-    is_relayed: bool = False
-
-    @property
-    def is_weak(self) -> bool:
-        """Return whether it is too little for a mail."""
-        return self.ability == "error_line"
+    #: The prevailing HTTP status of the failures; 0 if they have none.
+    status: int = 0
+    #: When it is last known to have worked before this trouble; before the patch, or 0, if the first use has failed.
+    worked_at: int = 0
+    #: The masked error lines that coincide with the failures, the most telling first.
+    errors: tuple[str, ...] = ()
 
 
 def symptoms(
@@ -163,10 +162,12 @@ def _symptom(before: Counts, events: Events, state: State, new_errors: Sequence[
         text=text,
         before_text=before_text,
         quote=lines[0] if lines and is_bare else events.quote,
-        paths=tuple(dict.fromkeys(_PATH.findall(" ".join([events.subject, events.quote, *lines]))))[:10],
+        paths=tuple(dict.fromkeys(_PATH.findall(" ".join(lines))))[:10],
         counts_before=before,
         counts_since=counts,
-        is_relayed=events.signal == "request" and events.quote.endswith((" 502", " 503", " 504")),
+        status=int(events.quote[-3:]) if events.signal == "request" and events.quote[-3:].isdigit() else 0,
+        worked_at=counts.last_good if counts.good and not counts.between else before.last_good,
+        errors=tuple(lines[:3]),
     )
 
 

@@ -36,7 +36,7 @@ ACCESS = '192.0.2.7 - - [%d/%b/%Y:%T +0000] "GET /items/%M HTTP/1.1" STATUS 512 
 def subjects(result: QueryResult, state: str = "fails") -> set[tuple[str, str]]:
     logs = reading.read(result)
     assert logs.time
-    found = (one for one in symptoms.symptoms(logs) if one.state == state and not one.is_weak)
+    found = (one for one in symptoms.symptoms(logs) if one.state == state and one.ability != "error_line")
     return {(one.owner.removesuffix(".service"), one.subject) for one in found}
 
 
@@ -177,8 +177,8 @@ def test_the_logs_of_containers_are_read_with_any_driver(tmp_path: Path) -> None
     entry = {"log": '"GET /a HTTP/1.1" STATUS 5\n', "stream": "stdout", "time": "%FT%T.123456789Z"}
     write(tmp_path / "1f-json.log", lines(json.dumps(entry, separators=(",", ":"))))
     write(tmp_path / "docker-logs", lines("%FT%T.123456789Z GET /b STATUS"))
-    write(tmp_path / "docker-container", f"open container:a {tmp_path}/1f-json.log\nopen container:b \n")
-    for name, text in {"var/run/docker.pid": "7", "proc/7/comm": "dockerd", "docker-ps": "1f\n2e"}.items():
+    write(tmp_path / "docker-container", f"container:a {tmp_path}/1f-json.log\ncontainer:b \n")
+    for name, text in {"var/run/docker.sock": "", "proc/7/comm": "dockerd", "docker-ps": "1f\n2e"}.items():
         write(tmp_path / name, text)
     assert subjects(look(tmp_path)) == {("container:a", "GET /a"), ("container:b", "GET /b")}
 
