@@ -43,11 +43,21 @@ class SuspectedUpdate:
     name: Name
     version: Name = ""
     old_version: Name = ""
-    #: As in ``Suspect``; or called (its program is run), module (it is imported), dependency (it is needed indirectly).
+    #: Its source package; empty if that is unknown.
+    source: Name = ""
+    #: As in ``Suspect``; or called (its program is run), module (it is imported), dependency (a common library, or one
+    #: that is needed indirectly), server (a database, a proxy or the engine that the service works with).
     why: Word = ""
     patch_id: Name = ""
     #: False once a downgrade, a rollback or a newer update has replaced that version.
     is_installed: bool = True
+    #: Whether the subject had worked with that version before the symptom began.
+    has_worked: bool = False
+
+    @property
+    def update(self) -> str:
+        """Return a word that the packages of one update share; those of one source mostly have one version."""
+        return self.source or self.version or self.name
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,7 +81,7 @@ class Tally:
 
 @dataclass(frozen=True, kw_only=True)
 class Regression:
-    """One symptom."""
+    """One symptom, with the evidence by which ``diagnosis.blame`` judges it."""
 
     #: The same in each check of the target, also after further patches.
     key: Name
@@ -94,11 +104,17 @@ class Regression:
     count_since: Tally | None = None
     #: A masked line of a log.
     quote: Sentence = ""
-    #: A weak symptom is shown, but is no reason for a message or a hold.
+    #: Whether its error is a crash or comes from faulty code. Null from an agent of 0.7.0, which looks for no other
+    #: cause, and does not say which updates had worked.
+    is_defect: bool | None = None
+    #: A sentence on a cause outside the patch. It is not certain if an update could bring it about too.
+    other_cause: Sentence = ""
+    is_cause_certain: bool = True
+    #: A weak symptom changes no condition, and holds nothing.
     is_weak: bool = False
-    #: Whether a client could have brought it about, as with failed requests and crashes.
+    #: Whether a client could have brought it about, as with failed requests. Only a control plane of 0.7.0 asks that.
     strangers_can_cause: bool = False
-    #: The likeliest first; empty if its service uses no update.
+    #: The updates that its service uses, the closest first. They are listed also if the patch is not to blame.
     suspects: Annotated[list[SuspectedUpdate], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     later_changes: Annotated[list[LaterChange], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
 
@@ -118,6 +134,8 @@ class RegressionCheck:
     regressions: Annotated[list[Regression], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     #: A sentence for each part that could not be read.
     unread: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: A sentence for each part that no check can see, such as cron jobs whose outcome is logged nowhere.
+    unwatched: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

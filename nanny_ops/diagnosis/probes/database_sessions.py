@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from nanny_ops.diagnosis.measure import Probe, Seconds, Share, ratio
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.process_table import Process, guest_of, processes
 from nanny_ops.diagnosis.sources.recent_logs import last_logged
@@ -15,7 +16,6 @@ from nanny_ops.diagnosis.survey import Output, Survey
 
 #: PostgreSQL keeps this many connections for superusers by default.
 RESERVED = 3
-_FULL = "too many clients|connection slots are reserved|Too many connections"
 #: MySQL shows a statement that waits for a row in the state of one that works on it.
 _AT_A_ROW = re.compile(r"(?i)updat|statistics|searching rows")
 _TABLE = re.compile(r"(?i)\b(?:update|from|into) +([\w.`]+)")
@@ -81,12 +81,12 @@ def databases(survey: Survey) -> Iterator[Database]:
 def _postgres_server(survey: Survey, backends: list[Process]) -> Database:
     output = survey.twice("sql postgres sessions")[1]
     measure = _postgres(_rows(output)) if output.ok else _postgres_by_titles(backends)
-    measure.error = extract(f"((?:{_FULL}).*)", output.text if not output.ok else "")
+    measure.error = extract(f"((?:{error_causes.TOO_MANY_CLIENTS}).*)", output.text if not output.ok else "")
     if measure.error:
         measure.connections_used = 1.0
     elif not output.ok:
         survey.skip(output.failure)
-    measure.error = measure.error or last_logged(survey, _FULL)
+    measure.error = measure.error or last_logged(survey, error_causes.TOO_MANY_CLIENTS)
     return measure
 
 
@@ -142,7 +142,7 @@ class _Session(NamedTuple):
 
 
 def _mysql(output: Output, transactions: Output | None = None) -> Database:
-    if not output.ok and output.findall(_FULL):
+    if not output.ok and output.findall(error_causes.TOO_MANY_CLIENTS):
         return Database(system="MySQL", connections_used=1.0, error=output.failure)
     form = r"^(\d+)\t([^\t]*)\t[^\t]*\t[^\t]*\t(Sleep|Query|Execute)\t(\d+)\t([^\t]*)\t([^\t\n]*)"
     sessions = [_Session._make((*row[:3], int(row[3]), *row[4:])) for row in output.require().findall(form)]

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from posixpath import dirname
 
 from nanny_ops.diagnosis.measure import Bytes, Probe, Share, ratio
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, is_below, mount_of, mount_points, mounts, statfs
 from nanny_ops.diagnosis.sources.process_table import ALL, identify, open_files
 from nanny_ops.diagnosis.sources.proxmox_api import storages
@@ -96,7 +97,7 @@ def _holds(survey: Survey, space: DiskSpace, path: str) -> bool:
 
 
 def _find_error(survey: Survey, space: DiskSpace) -> None:
-    lines = logged(survey, "no space left|disk quota exceeded|disk (is )?full")
+    lines = logged(survey, error_causes.DISK_FULL)
     space.error = next((str(line) for line in lines if _holds(survey, space, path_in(line.text) or space.mount)), "")
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe
-from nanny_ops.diagnosis.sources import local_servers
+from nanny_ops.diagnosis.sources import error_causes, local_servers
 from nanny_ops.diagnosis.sources import socket_table as sockets
 from nanny_ops.diagnosis.sources.counters import known_time
 from nanny_ops.diagnosis.sources.local_servers import server_in
@@ -23,7 +23,11 @@ MAX_PEERS = 4
 DNS = 53
 #: Seconds for which a logged failure counts; a remote server may recover without a trace in the sockets.
 LOCAL_AGE, REMOTE_AGE = 600, 120
-_FAILED = "refused|timed out|no route to host|connect.*(fail|time ?out|no such file)|(fail|could ?n.t|unable).*connect"
+#: Wider than the errors that prove it, since the probe then looks at the server itself.
+_FAILED = (
+    f"{error_causes.UNREACHABLE}|refused|timed out|connect.*(fail|time ?out|no such file)"
+    "|(fail|could ?n.t|unable).*connect"
+)
 
 
 @dataclass(kw_only=True)

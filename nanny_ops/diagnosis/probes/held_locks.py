@@ -5,13 +5,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Seconds
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.counters import known_time
 from nanny_ops.diagnosis.sources.process_table import guest_of, kernel_uptime, processes
 from nanny_ops.diagnosis.sources.recent_logs import JOURNAL, journal_lines, logged
 from nanny_ops.diagnosis.survey import Survey
 
 MAX_HOLDERS = 12
-_REFUSED = "is locked|(get|acquire|obtain|take) .{0,20}lock|lock.{0,30}(held|timeout|timed out)"
 _SQLITE = re.compile(r"\.(?:db|sqlite)3?(?:-shm)?$")
 
 
@@ -30,7 +30,9 @@ class HeldLock:
 
 def held_locks(survey: Survey) -> Iterator[HeldLock]:
     """Measure the locks that are the same at both readings."""
-    journal = survey.run(f"{JOURNAL} --since=-5min -n 3000 | grep -a -i -E '{_REFUSED}' | tail -n 40 | cut -c 1-400")
+    journal = survey.run(
+        f"{JOURNAL} --since=-5min -n 3000 | grep -a -i -E '{error_causes.LOCKED}' | tail -n 40 | cut -c 1-400"
+    )
     before, after = (
         set(output.require().findall(r"^\d+: \w+ +\w+ +WRITE +(\d+) (\S+)"))
         for output in survey.twice("cat /proc/locks")
@@ -40,7 +42,9 @@ def held_locks(survey: Survey) -> Iterator[HeldLock]:
     holders = sorted(pids, reverse=True)[:MAX_HOLDERS]
     descriptors = {pid: survey.run(f"grep -s -H '^lock:.* WRITE ' /proc/{pid}/fdinfo/*") for pid in holders}
     links = {pid: survey.run(f"ls -l /proc/{pid}/fd | head -n 300") for pid in holders}
-    lines = [line for line in logged(survey, _REFUSED) if line.source.startswith("/") and (line.age or 0) <= 300]
+    lines = [
+        line for line in logged(survey, error_causes.LOCKED) if line.source.startswith("/") and (line.age or 0) <= 300
+    ]
     lines += reversed(journal_lines(journal, known_time(survey)))
     for pid in holders:
         holder, locked = table[pid], descriptors[pid].findall(r"^/proc/\d+/fdinfo/(\d+):")

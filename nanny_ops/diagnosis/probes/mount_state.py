@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from nanny_ops.diagnosis.measure import Probe
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.counters import extract, known_time
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.mount_table import Mount, fstab, mount_of, mount_points, mounts, statfs
@@ -97,7 +98,7 @@ def _state(survey: Survey, mount: Mount, output: Output) -> MountState:
         measure.forced_read_only = "ro" not in mount.options
         measure.bind_only = "ro" in mount.options and "rw" in mount.superblock_options
         measure.configured = _configured(survey, mount)
-        refusals = logged(survey, "read-only file ?system")
+        refusals = logged(survey, error_causes.READ_ONLY)
         own = [line for line in refusals if mount_of(survey, path_in(line.text) or mount.path) == mount]
         measure.error = str(own[0]) if own else error
         device = re.escape(mount.source.rpartition("/")[2])

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Seconds
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.packet_rules import outgoing_block
 from nanny_ops.diagnosis.sources.recent_logs import logged
@@ -17,7 +18,6 @@ MAX_SERVERS = 3
 MAX_DOMAINS = 6
 _ANSWERS = {"NOERROR", "NXDOMAIN"}
 _STUB = "127.0.0.53"
-_LOOKUP_FAILED = "failure in name resolution|failure resolving|could not resolve|EAI_AGAIN"
 
 
 @dataclass(kw_only=True)
@@ -95,7 +95,9 @@ def resolver(survey: Survey) -> Iterator[Resolver]:
     line = extract(r"^(hosts:[^#\n]*)", switch.text)
     measure.without_dns = "" if re.search(r"\b(dns|resolve)\b", line) else line
     measure.readable = bool(int(mode.text, 8) & 0o004) if mode.findall(r"\A[0-7]+$") else None
-    measure.error = next((str(line) for line in logged(survey, _LOOKUP_FAILED) if (line.age or 0) <= 300), "")
+    measure.error = next(
+        (str(line) for line in logged(survey, error_causes.LOOKUP_FAILED) if (line.age or 0) <= 300), ""
+    )
     yield measure
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Share, ratio
 from nanny_ops.diagnosis.sources import control_groups as groups
+from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.activity import active, cpu_rate, logs_regularly
 from nanny_ops.diagnosis.sources.counters import numbers
 from nanny_ops.diagnosis.sources.process_table import ALL, Process, descriptor_counts, for_all, identify, lasting
@@ -165,7 +166,7 @@ def task_limits(survey: Survey) -> Iterator[TaskLimit]:
             refused=numbers(readings.after[path])["max"],
             still_refused=readings.rate(path, "max") > 0,
             culprit=identify(survey, max(tasks, key=tasks.__getitem__, default=None))[0] or largest,
-            error=last_logged(survey, "can(no|')t (fork|start new thread)|fork.*(fail|unavailable)"),
+            error=last_logged(survey, error_causes.NO_FORK),
         )
 
 
@@ -190,7 +191,7 @@ def open_file_limits(survey: Survey) -> Iterator[OpenFiles]:
             used=shares[pid],
             mostly=max(kinds, key=kinds.__getitem__, default=""),
             close_wait=sum(peer.count for peer in (optional(peers, survey) or []) if peer.state == CLOSE_WAIT),
-            error=last_logged(survey, "too many open files"),
+            error=last_logged(survey, error_causes.TOO_MANY_FILES),
         )
 
 

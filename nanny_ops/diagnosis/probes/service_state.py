@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.measure import Probe, Seconds
-from nanny_ops.diagnosis.sources import unit_table
+from nanny_ops.diagnosis.sources import error_causes, unit_table
 from nanny_ops.diagnosis.sources.last_good_state import last_ran, unchanged_for
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.process_table import Process, kernel_uptime, processes
@@ -19,7 +19,6 @@ from nanny_ops.diagnosis.survey import Survey, Unchecked, optional
 from nanny_ops.diagnosis.suspected_changes import broke_with_change, upgrade_behind
 
 BOOT_SECONDS = 300
-_IN_USE = r"address (already )?in use|EADDRINUSE|port.{0,20} already (in use|allocated)"
 
 
 @dataclass(kw_only=True)
@@ -151,11 +150,11 @@ def port_conflicts(survey: Survey) -> Iterator[PortConflict]:
     seen = set()
     for unit in optional(suspects, survey) or []:
         name, lines = unit["Id"], unit_lines(survey, unit["Id"])[-30:]
-        if errors := [line for line in lines if re.search(_IN_USE, line.text, re.IGNORECASE)]:
+        if errors := [line for line in lines if re.search(error_causes.IN_USE, line.text, re.IGNORECASE)]:
             seen |= {*(line.source for line in errors), unit_table.stem(name)}
             command = survey.run(f"systemctl show {shlex.quote(name)} -p ExecStart").text.partition("ignore_errors")[0]
             yield from _conflict(survey, name, errors[-1], " ".join([command, *(line.text for line in lines)]))
-    for line in logged(survey, _IN_USE):
+    for line in logged(survey, error_causes.IN_USE):
         if not any(source in line.source for source in seen):
             seen.add(line.source)
             context = [other.text for other in recent_lines(survey) if other.source == line.source][-10:]

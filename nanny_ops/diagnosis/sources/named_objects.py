@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from nanny_ops.diagnosis import catalogue
-from nanny_ops.diagnosis.sources import local_servers
+from nanny_ops.diagnosis.sources import error_causes, local_servers
 from nanny_ops.diagnosis.sources.counters import extract
 from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.unit_table import Unit, is_failing
@@ -19,10 +19,8 @@ MAX_PATHS = 3
 _PATH = re.compile(r"(?<![\w./-])/(?:etc|var|usr|opt|srv|run|home|mnt|media|data|lib|bin|sbin|root|dev)/[\w.@+/-]*\w")
 #: Where systemd assembles the file system of a unit with a sandbox.
 _SANDBOX = re.compile(r"/run/systemd/(?:unit-root|mount-rootfs)(?=/)")
-_ABSENT = re.compile(
-    r"(?i)no such|not found|not exist|n't exist|cannot find|failed to locate|ENOENT|missing|bad interp"
-)
-_DENIED = re.compile(r"(?i)permission denied|EACCES|not (?:readable|writable)|access denied")
+_ABSENT = re.compile(error_causes.ABSENT, re.IGNORECASE)
+_DENIED = re.compile(error_causes.DENIED, re.IGNORECASE)
 #: The place in a script at which an error arose.
 _LOCATION = re.compile(r" (?:in|at) /\S+(?: on)? line \d+| in /\S+:\d+|/\S+: (?:line )?\d+: ")
 _ANY_PATH = re.compile(r"(?<![\w./-])/[\w.@+/-]*\w")

@@ -3,13 +3,12 @@
 A half-installed target gets one look and no watch, since no later look could make it healthy.
 """
 
-import re
 from collections.abc import Iterator, Sequence
 
 import msgspec
 
 from nanny_ops.diagnosis.profile import listed
-from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.packages.note import FailedPackage
@@ -31,7 +30,7 @@ from nanny_ops.protocol.text.plural import counted
 #: Failing services whose logs are read, and characters of a service's line in the list of all.
 MAX_UNITS, MAX_LINE = 8, 220
 #: Failures of the machine, which any package would have met.
-_OF_MACHINE = re.compile(r"(?i)no space left|quota exceeded|read-only file|out of memory|cannot allocate|input/output")
+_OF_MACHINE = f"{error_causes.DISK_FULL}|{error_causes.READ_ONLY}|{error_causes.NO_MEMORY}|{error_causes.DISK_ERROR}"
 
 
 def record(context: JobContext, stdout: bytes) -> None:
@@ -50,7 +49,7 @@ def record(context: JobContext, stdout: bytes) -> None:
     suspects = [
         Suspect(name=one.name, version=one.version or versions.get(one.name, ""), why=INSTALLATION)
         for one in failed
-        if not _OF_MACHINE.search(one.line)
+        if not error_causes.says(_OF_MACHINE, one.line)
     ]
     tied = [one for one in facts.suspects if one.name not in {package.name for package in failed}]
     # A package also fails if its service cannot read the file of another one. One with the same version is of the

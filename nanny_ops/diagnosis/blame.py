@@ -1,0 +1,118 @@
+"""Whether a patch is to blame for a symptom, and which of its updates. Mails, holds and offers only lay that out."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from typing import Literal
+
+from nanny_ops.diagnosis.sources import error_causes
+from nanny_ops.protocol.regression import ENDED, FAILS, Regression, SuspectedUpdate
+from nanny_ops.protocol.updater import UPDATER, UPDATER_RAN
+
+#: The patch is to blame for a ``regression``. A ``suspicion`` is told, but holds nothing. A ``note`` blames no update.
+Level = Literal["regression", "suspicion", "note"]
+#: The ties that nearly each service has to some update of each patch, so that they alone are no evidence.
+_DISTANT = ("dependency", "server", "script", UPDATER_RAN)
+_OWN = ("unit", UPDATER)
+#: The signals with which a program itself fails. With any other one, it may only report a failure around it.
+_OUTAGES = ("service", "cluster", "process", "port", "socket")
+
+IN_UPDATED_FILE = "The error points into an updated file."
+AT_FIRST_USE = "The trouble began with the first use after the patch."
+OF_UPDATED_PROGRAM = "The updated program itself fails."
+HAD_WORKED = "It had worked with the updates, and nothing points at one."
+USES_NO_UPDATE = "It is not known to use any of the updates."
+UNSTEADY = "Such a change is often harmless."
+
+
+@dataclass(frozen=True)
+class Blame:
+    """The answer for one symptom."""
+
+    level: Level
+    #: Sentences on the evidence against the patch; for a note, on the real cause.
+    reason: str
+    #: The updates that may be the cause, the closest first.
+    suspects: list[SuspectedUpdate] = field(default_factory=list)
+    #: The packages of the one update that evidence sets apart; else empty.
+    likely: list[SuspectedUpdate] = field(default_factory=list)
+    #: The updates that other targets leave meanwhile.
+    held: list[SuspectedUpdate] = field(default_factory=list)
+
+
+def judge(symptom: Regression) -> Blame:
+    """Return whether the patch is to blame, and which update."""
+    symptom = _completed(symptom)
+    if symptom.other_cause and symptom.is_cause_certain:
+        return Blame("note", symptom.other_cause)
+    reason, suspects = _evidence(symptom)
+    if not suspects:
+        return Blame("note", symptom.other_cause or reason)
+    is_close = bool(_close(suspects))
+    if symptom.other_cause:
+        if reason == OF_UPDATED_PROGRAM or not is_close:
+            return Blame("note", symptom.other_cause)
+        reason = f"{reason} But the cause may lie elsewhere. {symptom.other_cause}"
+        return _as_of_now(symptom, Blame("suspicion", reason, suspects))
+    if not is_close:
+        reason = f"{reason} But its own program was not updated, and no error points at an update."
+        return _as_of_now(symptom, Blame("suspicion", reason, suspects))
+    likely = _one_update([one for one in suspects if one.why == "named"], suspects)
+    if symptom.signal == "error_line":  # nothing is known to fail
+        return _as_of_now(symptom, Blame("suspicion", reason, suspects, likely))
+    return _as_of_now(symptom, Blame("regression", reason, suspects, likely or _one_update(suspects, suspects)))
+
+
+def _evidence(symptom: Regression) -> tuple[str, list[SuspectedUpdate]]:
+    """Return the evidence against the patch with the updates that it applies to, or why there is none."""
+    used = symptom.suspects
+    if not used:
+        return USES_NO_UPDATE, []
+    if symptom.is_defect and any(one.why == "named" for one in used):
+        return IN_UPDATED_FILE, used
+    untried = [one for one in used if not one.has_worked]
+    if symptom.signal in _OUTAGES and not _close(untried) and any(one.why in _OWN for one in used):
+        return OF_UPDATED_PROGRAM, used
+    return (AT_FIRST_USE, untried) if untried else (HAD_WORKED, [])
+
+
+def _close(suspects: Sequence[SuspectedUpdate]) -> list[SuspectedUpdate]:
+    return [one for one in suspects if one.why not in _DISTANT]
+
+
+def _one_update(chosen: Sequence[SuspectedUpdate], suspects: Sequence[SuspectedUpdate]) -> list[SuspectedUpdate]:
+    """Return the suspects with the source of the chosen ones; none if those have several sources."""
+    sources = {one.update for one in chosen}
+    return [one for one in suspects if one.update in sources] if len(sources) == 1 else []
+
+
+def _as_of_now(symptom: Regression, blame: Blame) -> Blame:
+    """Add the holds. A symptom that stays without an update clears it, and one that ends without it convicts it."""
+    suspects, likely = blame.suspects, blame.likely
+    if symptom.state == FAILS:
+        suspects = [one for one in suspects if one.is_installed]
+        likely = [one for one in likely if one.is_installed]
+    held = likely or _close(suspects)
+    if symptom.state == ENDED:
+        removed = [one for one in suspects if not one.is_installed]
+        likely = held = [one for one in likely if one in removed] or _one_update(removed, removed)
+    return replace(blame, suspects=suspects, likely=likely, held=held if blame.level == "regression" else [])
+
+
+def _completed(symptom: Regression) -> Regression:
+    """Return a symptom of an agent of 0.7.0 with the fields that it lacks, as far as its others tell them."""
+    if symptom.is_defect is not None:
+        return symptom
+    cause = error_causes.in_lines([symptom.quote])
+    if changed := [one.name for one in symptom.later_changes if one.kind != "package"]:
+        cause = error_causes.Cause(f"{changed[0]} was changed or stopped after the patch.")
+    elif symptom.is_weak and symptom.signal != "error_line":
+        cause = error_causes.Cause(UNSTEADY)
+    # Only the counts of jobs and requests show whether the first use has failed.
+    has_worked = symptom.signal not in ("job", "request") or bool(symptom.count_since and symptom.count_since.good)
+    suspects = [
+        replace(one, has_worked=has_worked, why="dependency" if one.why == "library" else one.why)
+        for one in symptom.suspects
+        if one.why != "neighbour"
+    ]
+    symptom = replace(symptom, suspects=suspects, is_defect=error_causes.is_defect(symptom.quote))
+    return replace(symptom, other_cause=cause.text, is_cause_certain=cause.is_certain) if cause else symptom

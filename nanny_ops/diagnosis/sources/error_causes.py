@@ -1,0 +1,92 @@
+"""The causes that programs name in their errors. Probes search logs for them, and a regression check reads one line."""
+
+import re
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from nanny_ops.diagnosis.sources import decisive_line
+
+# All expressions are matched without regard to case.
+DISK_FULL = "no space left|quota exceeded|disk (is )?full|ENOSPC"
+READ_ONLY = "read-only file ?system"
+DISK_ERROR = "input/output error|stale (nfs )?file handle"
+NO_MEMORY = r"out of memory|cannot allocate|\boom\b|MemoryError|memory size of .* exhausted"
+KILLED = r"\b9/KILL|signal:? 9\b|SIGKILL|\bstatus=137\b"
+UNREACHABLE = (
+    "connection refused|no route to host|host is (down|unreachable)|ECONNREFUSED|EHOSTUNREACH|connection timed? ?out"
+    r"|(failed to|could ?n.t) connect to (\S+ port|server$)|no live upstreams|no server (is )?available"
+)
+LOOKUP_FAILED = "failure in name resolution|failure resolving|could not resolve|EAI_AGAIN"
+UNKNOWN_HOST = "name or service not known|host not found|no such host|unknown ?host|bad address '|could not be resolved"
+EXPIRED = "certificate (has |is )?(expired|not yet valid)"
+IN_USE = r"address (already )?in use|EADDRINUSE|port.{0,20} already (in use|allocated)"
+LOCKED = "is locked|(get|acquire|obtain|take) .{0,20}lock|lock.{0,30}(held|timeout|timed out)"
+TOO_MANY_CLIENTS = "too many clients|connection slots are reserved|Too many connections"
+TOO_MANY_FILES = "too many open files"
+NO_FORK = "can(no|')t (fork|start new thread)|fork.*(fail|unavailable)"
+ABSENT = r"no such|not found|not exist|n't exist|cannot find|failed to locate|ENOENT|missing|bad interp"
+DENIED = r"permission denied|EACCES|not (?:readable|writable)|access denied"
+_REJECTED = r"password authentication failed|NOAUTH|WRONGPASS|(returned error:|HTTP Error) (40[134]|429|5\d\d)"
+#: Errors of a program's code, which neither its settings nor a peer would cause. Case matters here.
+_DEFECT = re.compile(
+    r"\b(?:Import|ModuleNotFound|Syntax|Indentation|Name|Attribute|Type|Reference|UnboundLocal|Assertion|Recursion"
+    r"|Load|NoMethod|NoSuchMethod|NoClassDefFound|UnsatisfiedLink)Error\b(?!.*JSON)|PHP Parse error|Uncaught Error\b"
+    r"|[Uu]ndefined (?:symbol|function|method|subroutine|constant)|Can't locate|Cannot find module|a nil value"
+    r"|error while loading shared libraries|version `[^']+' not found|[Aa]ssertion .*fail|^panic: runtime error"
+    r"|[Ss]egmentation fault|segfault|(?:SIG|/)(?:SEGV|ABRT|ILL|BUS)\b"
+)
+_EXCEPTION = re.compile(r"\w(?:Error|Exception)\b|Uncaught | in /\S+\.py$")
+
+
+@dataclass(frozen=True)
+class Cause:
+    """A sentence on a cause outside the failing program."""
+
+    text: str
+    #: False if an update of that program could bring it about too, as a stricter unit does a read-only folder.
+    is_certain: bool = True
+
+
+NO_ANSWER = Cause("A server that it needs has not answered.", is_certain=False)
+WAS_KILLED = Cause("It was killed, by a user or for lack of memory.")
+_CAUSES = {
+    DISK_FULL: Cause("A disk or a quota is full."),
+    NO_MEMORY: Cause("It has run out of memory."),
+    KILLED: WAS_KILLED,
+    DISK_ERROR: Cause("A disk or a network share has failed."),
+    f"{LOOKUP_FAILED}|{UNKNOWN_HOST}": Cause("The name of a server could not be resolved."),
+    UNREACHABLE: Cause("A server that it needs could not be reached."),
+    EXPIRED: Cause("A certificate has expired, or is not valid yet."),
+    LOCKED: Cause("Another process holds a lock that it needs."),
+    TOO_MANY_CLIENTS: Cause("A database has too many connections."),
+    IN_USE: Cause("Its port is in use.", is_certain=False),
+    READ_ONLY: Cause("A file system is read-only for it.", is_certain=False),
+    f"{TOO_MANY_FILES}|{NO_FORK}": Cause("It has reached its limit of files or processes.", is_certain=False),
+    _REJECTED: Cause("A server that it needs has refused it.", is_certain=False),
+    DENIED: Cause("It lacks a permission.", is_certain=False),
+    "timed out|is unreachable": NO_ANSWER,
+}
+
+
+def says(expression: str, line: str) -> bool:
+    """Return whether a line matches one of this module's expressions."""
+    return re.search(expression, line, re.IGNORECASE) is not None
+
+
+def in_lines(lines: Iterable[str]) -> Cause | None:
+    """Return the surest cause that some errors name."""
+    errors = [line for line in lines if not is_defect(line)]
+    for expression, cause in _CAUSES.items():
+        if any(says(expression, line) for line in errors):
+            return cause
+    return NO_ANSWER if any(map(decisive_line.blames_another, errors)) else None
+
+
+def is_defect(line: str) -> bool:
+    """Return whether a line tells of a crash or of faulty code."""
+    return _DEFECT.search(line) is not None
+
+
+def points_at_its_cause(line: str) -> bool:
+    """Return whether the files in an error are at fault. An ordinary exception only names the code that raised it."""
+    return is_defect(line) or _EXCEPTION.search(line) is None
