@@ -6,13 +6,14 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.diagnosis import blame
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure import target_network
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import stops
 from nanny_ops.machine.proxmox.task import Pace
-from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
+from nanny_ops.protocol.regression import ENDED, UNUSED
 from tests.machines.server_guest import ServerGuest, server_guest
 from tests.support.machines.regression_image import regression_image
 from tests.unit.machine.procedure.regressions.week import Week
@@ -103,11 +104,11 @@ def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: 
     )
     recent = patch_reading.compared(week.guest, week.period(), week.play.now())
     found = week.firm()
-    blamed = {subject: found[subject].suspects[0].name for subject in (REQUEST, JOB, CACHE)}
-    assert blamed == {REQUEST: "smarty3", JOB: "jq", CACHE: "memcached"}
+    blamed = {subject: [one.name for one in blame.judge(found[subject]).likely] for subject in found}
+    assert blamed == {REQUEST: ["smarty3"], JOB: ["jq"]}
     assert "jq" not in [one.name for one in found[REQUEST].suspects]
     assert {one.key for one in found.values()} <= set(recent.current)
-    assert [one.name for one in found[CACHE].later_changes] == ["/etc/memcached.conf"]
+    assert "/etc/memcached.conf was changed" in week.judged(CACHE).reason
     assert "turn=" not in str(week.period())
     assert week.guest.sh("systemctl is-failed memcached") == "failed"
 
@@ -115,7 +116,7 @@ def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: 
 def the_symptoms_end_once_the_old_versions_are_used(week: RealWeek) -> None:
     week.guest.sh("dpkg --install /srv/new/{smarty3,jq}.sound")
     found = week.firm()
-    assert [found[subject].state for subject in (REQUEST, JOB, CACHE)] == [UNUSED, UNUSED, FAILS]
+    assert [found[subject].state for subject in (REQUEST, JOB)] == [UNUSED, UNUSED]
     week.guest.sh("sed -i '$d' /etc/memcached.conf; systemctl reset-failed")
     week.guest.sh(f"dpkg --install /srv/new/memcached.sound; systemctl start memcached\n{DAY}")
     assert {one.state for one in week.firm().values()} == {ENDED}

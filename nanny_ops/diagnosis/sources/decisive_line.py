@@ -10,6 +10,8 @@ from nanny_ops.diagnosis.sources.log_line import FAILURE, LogLine
 WARNING, ERROR, FATAL = 1, 2, 4
 #: Seconds before a program's last line in which the reason for its end is sought.
 LAST_SECONDS = 120
+#: Lines at the end of a run among which the reason for that end stands.
+_LAST_LINES = 8
 #: Seconds within which an error counts as a consequence of an earlier one.
 _CASCADE = 2
 #: Characters that are kept of the beginning of a long line, which has its level.
@@ -179,6 +181,25 @@ def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: boo
     if reason and (has_ended or exits):
         return reason.text
     return exits[-1] if exits else ""
+
+
+def last_words(texts: Sequence[str]) -> list[str]:
+    """Return the end of the last failed run in a log, with the init system's words on it; the latest line first."""
+    ends = [number for number, text in enumerate(texts) if "Failed with result" in text]
+    found = []
+    for text in reversed(texts[: ends[-1] + 1] if ends else texts):
+        if text.startswith(("Starting ", "Started ")) and ends:
+            break
+        if text[:1].strip() and not _STRAY.search(text):
+            found.append(text)
+    return found[:_LAST_LINES]
+
+
+def new_since_start(earlier: Iterable[str], texts: Sequence[str]) -> list[str]:
+    """Return the lines since the last stop of a service that its log had not had ``earlier``."""
+    known = {_shape(text) for text in earlier}
+    stop = max((number for number, text in enumerate(texts) if text.startswith("Stopped ")), default=0)
+    return [text for text in texts[stop:] if _shape(text) not in known]
 
 
 def _shape(text: str) -> str:

@@ -57,7 +57,7 @@ def compared(target: Commands, period: Period, now: datetime) -> RecentPatches:
     unasked = {one.subject for one in period.regressions if one.signal != "service"}
     seen = replace(seen, symptoms=symptoms, look=present, stopped=stopped, unsettled=unasked)
     current = [one.regression.key for one in (*lost, *symptoms) if one.regression.state == FAILS]
-    return replace(kept(ledger.updated(target, period, seen, now), now), current=current, unread=unread)
+    return replace(kept(ledger.updated(target, period, seen, now, unread), now), current=current, unread=unread)
 
 
 def kept(period: Period, now: datetime) -> RecentPatches:
@@ -68,4 +68,4 @@ def kept(period: Period, now: datetime) -> RecentPatches:
         users = [replace(one, packages=[name for name in one.packages if name in installed]) for one in patch.users]
         age = max(0, (now - patch.at).total_seconds())
         patches.append(RecentPatch(id=patch.id, age=age, users=[one for one in users if one.packages]))
-    return RecentPatches(patches=patches, regressions=[one for one in period.regressions if one.is_open])
+    return RecentPatches(patches=patches, regressions=[one for one in period.reported if one.is_open])

@@ -197,6 +197,8 @@ class Workflow:
             self._step("probe", partial(checks.look_again, context))
         elif context.plan.probes and (in_dry_run or not context.job.dry_run):
             self._step("baseline", lambda: probe.baseline(context))
+            if not context.job.dry_run:
+                opening.before_patch(context)
 
     def _gather(self) -> None:
         """Find what the job is to install beside the updates of its script, or in their place."""

@@ -1,13 +1,12 @@
 """Name the packages of a patch that may have broken a service, by what ties each of them to it."""
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.baseline import Baseline
-from nanny_ops.machine.procedure.health.uses import Use
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.targets.target import Target
 from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
@@ -18,19 +17,6 @@ SECONDS, MAX_PATHS, TRACE, MAX_SUSPECTS = 15, 20, 12, 32
 #: from another one than from what it loads.
 REASONS = ("named", "unit", "logged", "configuration", "script", "runtime", "library", "neighbour")
 _WITHOUT_CLUE = ("unit", "configuration", "script", "neighbour", "runtime", "library")
-_BY_DAY = (
-    "named",
-    "unit",
-    "logged",
-    "called",
-    "module",
-    "configuration",
-    "runtime",
-    "script",
-    "library",
-    "dependency",
-    "neighbour",
-)
 _PATH = re.compile(r"/(?:usr|etc|opt|srv|lib|var/www)/[A-Za-z0-9_./+@-]*[A-Za-z0-9_]")
 #: A module or library in an error. If an update has removed its file, only its name leads to the package.
 _MODULE = re.compile(
@@ -39,7 +25,7 @@ _MODULE = re.compile(
 )
 _OF_MODULE = re.compile(r"(?:(?:python3?|py3|php[\d.]*|node|ruby|perl)-|lib)(.+?)(?:-perl|[\d.-]*(?:t64)?)")
 #: Packages whose errors have none of their paths, and how such an error is recognised.
-_BY_WORDS = {
+BY_WORDS = {
     "tzdata": re.compile(r"time ?zone|zoneinfo", re.IGNORECASE),
     "ca-certificates": re.compile(r"certificate.verify.failed|local issuer cert|unknown authority", re.IGNORECASE),
     "libsqlite3-0": re.compile(r"sqlite3\.\w+Error|SQLITE_[A-Z]+|SQLite3::\w+Exception"),
@@ -97,34 +83,13 @@ def query(since: int, trail: Trail) -> Query:
     return shell.query("owners", str(since), *words, seconds=SECONDS, max_output=48_000)
 
 
-def rank_by_use(
-    rows: Iterable[str], used: Sequence[Use], packages: Mapping[str, str], clue: SavedEvidence | None
-) -> list[Suspect]:
-    """Return the suspects of :func:`rank` together with the packages that the services call, import or depend on.
-
-    By day no search follows that would correct the order, so a package that is known to be used beats a guess.
-    """
-    changed = {name.partition(":")[0]: name for name in packages}
-    ties = [(changed[use.package], use.why) for use in used if use.package in changed]
-    in_use = {name for name, _ in ties}
-    for one in rank(rows, packages, clue):
-        if one.why != "runtime" or _is_interpreter(one.name):
-            ties.append((one.name, one.why))
-        else:  # only its name says that it belongs to the language
-            ties.append((one.name, "library" if one.name in in_use else "dependency"))
-    found: dict[str, Suspect] = {}
-    for name, why in sorted(ties, key=lambda tie: _BY_DAY.index(tie[1])):
-        found.setdefault(name, Suspect(name=name[:255], version=packages[name][:255], why=why))
-    return list(found.values())[:MAX_SUSPECTS]
-
-
 def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence | None) -> list[Suspect]:
     """Return the changed packages that the rows of ``owners.sh`` or the clue lead to, the likeliest first."""
     changed = {name.partition(":")[0]: name for name in packages}
     line = clue.line if clue else ""
     modules = {_folded("".join(match)) for match in _MODULE.findall(line)}
     missed = [name for name in changed if (of := _OF_MODULE.fullmatch(name)) and _folded(of[1]) in modules]
-    missed += [name for name, sign in _BY_WORDS.items() if name in changed and sign.search(line)]
+    missed += [name for name, sign in BY_WORDS.items() if name in changed and sign.search(line)]
     # Such an error often has several lines, of which the decisive one is only the first.
     text = clue.text if clue else ""
     outgrown = [names for sign, names in _INTERPRETERS.items() if sign.search(text)]
@@ -136,7 +101,7 @@ def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence |
     seen = " ".join([text, *(value for why, value in pairs if why == "program")])
     languages = [names for sign, names in _RUNTIMES.items() if sign.search(seen)]
     of_language = [name for name in changed if any(names.match(name) for names in languages)]
-    pairs += [("runtime", name) for name in sorted(of_language, key=_is_interpreter, reverse=True)]
+    pairs += [("runtime", name) for name in sorted(of_language, key=is_interpreter, reverse=True)]
     found: dict[str, Suspect] = {}
     for why in REASONS if clue else _WITHOUT_CLUE:
         for name in (changed[owner] for reason, owner in pairs if reason == why and owner in changed):
@@ -144,7 +109,8 @@ def rank(rows: Iterable[str], packages: Mapping[str, str], clue: SavedEvidence |
     return list(found.values())[:MAX_SUSPECTS]
 
 
-def _is_interpreter(package: str) -> bool:
+def is_interpreter(package: str) -> bool:
+    """Return whether a package has the program or the core library of a language."""
     return any(names.fullmatch(package) for names in _INTERPRETERS.values())
 
 

@@ -36,7 +36,7 @@ def ranked(
     server that runs has none: the page that fails is more likely the application's.
     """
     leads = [one for one in applications if one.why == UPDATER]
-    own = [one for one in leads if any(_is_its(one, unit) for unit in units)]
+    own = [one for one in leads if any(is_its(one, unit) for unit in units)]
     strong = (*_OF_ERROR, *_OF_SERVICE) if is_service_down else _OF_ERROR
     better = [one for one in others if one.why in strong]
     return list(dict.fromkeys([*own, *better, *leads, *others, *applications]))
@@ -57,7 +57,8 @@ def after_failure(facts: JobFacts) -> list[Suspect]:
     return list(dict.fromkeys([*half_done, *ranked(applications, facts.suspects, [], is_service_down=True)]))
 
 
-def _is_its(application: Suspect, unit: str) -> bool:
+def is_its(application: Suspect, unit: str) -> bool:
+    """Return whether a service is named after an application."""
     name = _folded(application.name.partition(":")[2].removeprefix("alpine-"))
     service = _folded(unit.removesuffix(".service"))
     return bool(name and service) and (name in service or name.startswith(service))

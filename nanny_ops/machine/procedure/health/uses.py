@@ -11,6 +11,8 @@ from nanny_ops.protocol.patch_report import MAX_STEPS
 from nanny_ops.protocol.regression import MAX_USED, ServiceUpdates
 
 ALL = "--all"
+#: A library is common if so many installed packages depend on it.
+COMMON = 4
 #: How a package is used, the closest first.
 _WAYS = ("unit", "called", "module", "runtime", "library", "dependency")
 
@@ -21,8 +23,13 @@ class Use(NamedTuple):
     user: str
     why: str
     package: str
-    #: The installed packages that depend on it.
+    #: The installed packages that depend on it; only dpkg tells that, and with others each library counts as common.
     dependents: int
+
+    @property
+    def is_distant(self) -> bool:
+        """Return whether it is a common library, or is needed only indirectly."""
+        return self.why == "dependency" or (self.why == "library" and self.dependents >= COMMON)
 
 
 def query(since: int, *users: str, has_systemd: bool = False) -> Query:
@@ -36,8 +43,14 @@ def read(answer: QueryResult) -> list[Use]:
     for row in answer.output.splitlines():
         match row.split(" "):
             case [user, why, package, dependents] if why in _WAYS:
-                found.append(Use(user, why, package, number(dependents)))
+                found.append(Use(user, why, package, COMMON if dependents == "-" else number(dependents)))
     return sorted(found, key=lambda use: (_WAYS.index(use.why), use.dependents))
+
+
+def own_paths(answer: QueryResult, users: Collection[str]) -> list[str]:
+    """Return the scripts, units and folders of some services that lie outside the distribution's folders."""
+    rows = (row.split(" ") for row in answer.output.splitlines())
+    return list(dict.fromkeys(row[2] for row in rows if len(row) == 3 and row[0] == "own" and row[1] in users))
 
 
 def by_service(answer: QueryResult, packages: Collection[str]) -> list[ServiceUpdates]:

@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2086,SC2016,SC2013,SC2046,SC2012
 # Print the packages that services and jobs use, also while they do not run. It reads files, and runs none of them.
-# A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user.
+# A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user;
+# or "own", a user, and a file or folder of it that lies outside those of the distribution.
 # Arguments: a time, and then --all, or names of services and NAME=PATH for a program of a job. With dpkg, only the
 # packages that were installed since that time are printed. Follows file_owners.sh.
 export LC_ALL=C
@@ -40,6 +41,7 @@ imports() {
         match($0, /(require|include|from)(_once)?[ (]*["\047]/) { say("file", quoted()) }
         match($0, /(run|call|output|[Pp]open|system|exec|spawn)(Sync)?\(\[?f?["\047]/) { say("program", quoted()) }' |
         while read -r language name; do
+            case $name in zoneinfo | pytz | dateutil) emit library /usr/share/zoneinfo/Etc/UTC ;; esac
             case $language:$name in
                 program:*) follow "$name" called 3 ;;
                 python:*) emit module /usr/lib*/python3*/*-packages/"$name" /usr/lib*/python3*/*-packages/"$name".* ;;
@@ -87,6 +89,7 @@ follow() { # word, reason, depth
                 follow "$word" runtime 3
             done
             imports "$1"
+            [ ! -f "${1%/bin/*}/pyvenv.cfg" ] || emit module "${1%/bin/*}"
             application "${1%/*}" ;;
     esac
 }
@@ -108,7 +111,15 @@ of_service() {
         esac
     done
     for word in $(printf '%s\n' "$definition" | sed -n 's/.*argv\[\]=\(.*\) ; ignore_errors.*/\1/p' | commands); do follow "$word" called 0; done
-    case $user in apache* | httpd* | nginx* | lighttpd* | caddy* | php*fpm*) for root in $(web_roots); do application "$root"; done ;; esac
+    case $user in apache* | httpd* | nginx* | lighttpd* | caddy* | php*fpm*)
+        # Debian's applications have their root in /var/lib, with links to their code.
+        for root in $(web_roots); do application "$root"; emit module $(readlink -f "$root/index.php"); done ;;
+    esac
+    # Only the process tells which script an interpreter runs, if a wrapper or an init script has started it.
+    for pid in $(printf '%s\n' "$processes" | awk -v user="$user" '$2 == user && ++count <= 8 { print $1 }'); do
+        script=$(tr '\0' '\n' <"/proc/$pid/cmdline" | awk 'NR == 1 && !/(^|\/)(python|perl|php|ruby|node|lua|(ba)?sh)[0-9.]*$/ { exit } NR > 1 && !/^-/ { print; exit }' | absolute)
+        [ -z "$script" ] || follow "$script" unit 0
+    done
     maps=$(printf '%s\n' "$processes" | awk -v user="$user" '$2 == user && ++count <= 8 { print "/proc/" $1 "/maps" }')
     # shellcheck disable=SC2002
     [ -z "$maps" ] || cat $maps | awk -v user="$user" '$6 ~ /^\/(usr|lib|opt)/ && !seen[$6]++ { print user, "library", $6 }'
@@ -158,6 +169,8 @@ with_dpkg() {
             for (at = 1; at <= last; at++) {
                 split(queue[at], row, " ")
                 if (row[3] in is_new) print queue[at], users[row[3]] + 0
+                # Whatever speaks TLS reads the certificates, but no package says so.
+                if (row[3] ~ /^lib(ssl|gnutls)[0-9]/) add(row[1], "dependency", "ca-certificates")
                 for (i = split(needs[row[3]], needed, " "); i > 0; i--) add(row[1], row[2] ~ /^(library|dependency)$/ ? "dependency" : "library", needed[i])
             }
         }'
@@ -166,7 +179,7 @@ with_others() {
     rows=$(cat)
     printf '%s\n' "$rows" | cut -d ' ' -f 1,2 | sort -u | while read -r user why; do
         printf '%s\n' "$rows" | awk -v user="$user" -v why="$why" '$1 == user && $2 == why { print $3 }' | owners | sort -u |
-            awk -v row="$user $why" '{ print row, $1, 0 }'
+            awk -v row="$user $why" '{ print row, $1, "-" }'
     done
 }
 
@@ -175,5 +188,7 @@ if [ "${1:-}" = --all ]; then
     for job in $jobs; do echo "job ${job%%=*}"; done
     set -- $(printf '%s\n' "$processes" | awk '$2 !~ /^(systemd-|pve-container@|lxc@|nanny-)|getty/ && !seen[$2]++ && ++count <= 60 { print $2 }') $jobs
 fi
-if command -v dpkg-query >/dev/null; then files "$@" | with_dpkg; else files "$@" | with_others; fi
+used=$(files "$@")
+printf '%s\n' "$used" | if command -v dpkg-query >/dev/null; then with_dpkg; else with_others; fi
+printf '%s\n' "$used" | awk '$2 != "library" && NF == 3 && ($3 !~ /^\/(usr|lib|bin|sbin|var\/lib)/ || $3 ~ /^\/usr\/local\//) && ++count[$1] <= 20 { print "own", $1, $3 }'
 echo end

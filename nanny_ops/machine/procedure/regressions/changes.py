@@ -7,15 +7,13 @@ from pathlib import Path
 
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions.period import Period
-from nanny_ops.machine.procedure.regressions.symptom import seconds, stamp
+from nanny_ops.machine.procedure.regressions.symptom import stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.patch_scripts.assembled import compact
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.regression import MAX_ENTRIES, LaterChange, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import MAX_ENTRIES, LaterChange, SuspectedUpdate
 
 UNREAD = "Its installed packages could not be read, so a later change may be missed."
-#: Changes that are named beside one regression.
-MAX_NAMED = 8
 
 
 @dataclass
@@ -24,7 +22,8 @@ class Changes:
 
     time: int = 0
     versions: dict[str, str] = field(default_factory=dict)
-    #: By package; only dpkg tells it.
+    #: By package; only dpkg tells these two.
+    sources: dict[str, str] = field(default_factory=dict)
     installed_at: dict[str, int] = field(default_factory=dict)
     #: By path, the latest first.
     edited_at: dict[str, int] = field(default_factory=dict)
@@ -33,7 +32,7 @@ class Changes:
 def query(since: int) -> Query:
     """Return the query that reads the changes since a time."""
     script = compact(Path(__file__).with_suffix(".sh").read_text("ascii"))
-    return Query(argv=["sh", "-c", script, "changes", str(since)], seconds=40, max_output=250_000)
+    return Query(argv=["sh", "-c", script, "changes", str(since)], seconds=40, max_output=400_000)
 
 
 def read(answer: QueryResult) -> Changes:
@@ -48,6 +47,8 @@ def read(answer: QueryResult) -> Changes:
                 found.time = number(time)
             case ["package", name, version]:
                 found.versions[name] = version
+            case ["source", name, source]:
+                found.sources[name] = source
             case ["installed", time, name]:
                 found.installed_at[name] = number(time)
             case ["edited", time, path]:
@@ -82,19 +83,7 @@ def is_installed(period: Period, update: SuspectedUpdate) -> bool:
     return update.is_installed
 
 
-def beside(period: Period, found: Changes, regression: Regression) -> list[LaterChange]:
-    """Return the changes since the patch of a regression that may explain it as well."""
-    later = []
-    for path, time in found.edited_at.items():
-        is_of_patch = any(patch.began <= time <= patch.ended for patch in period.patches)
-        if not is_of_patch and _configures(path, regression.service):
-            later.append(LaterChange(kind="configuration", name=path, at=stamp(time)))
-    later += period.package_changes
-    first = next((patch.began for patch in period.patches if patch.id == regression.patch_id), 0)
-    return [one for one in later if seconds(one.at) >= first][:MAX_NAMED]
-
-
-def _configures(path: str, service: str) -> bool:
+def configures(path: str, service: str) -> bool:
     """Return whether a file is named after a service, as ``/etc/php/8.2/fpm/php.ini`` is after ``php8.2-fpm``."""
     name = re.split("[:/]", service)[-1]
     stem = re.sub("[^a-z].*", "", name.lower())

@@ -4,7 +4,8 @@ export LC_ALL=C
 now=$(date +%s)
 echo "now $now"
 if command -v dpkg-query >/dev/null; then
-    dpkg-query -W -f='${db:Status-Status} ${Package} ${Version}\n' | awk '$1 !~ /^(not-installed|config-files)$/ { print "package", $2, $3 }'
+    dpkg-query -W -f='${db:Status-Status} ${Package} ${Version} ${source:Package}\n' |
+        awk '$1 !~ /^(not-installed|config-files)$/ { print "package", $2, $3; if ($4 != "") print "source", $2, $4 }'
 elif command -v rpm >/dev/null; then
     rpm -qa --qf 'package %{NAME} %{VERSION}-%{RELEASE}\n' | sort
 elif command -v apk >/dev/null; then

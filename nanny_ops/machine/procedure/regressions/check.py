@@ -57,7 +57,7 @@ def record(context: JobContext) -> None:
         unread.append(f"The node could not keep the result: {error.strerror}.")
     result = RegressionCheck(unread=[plain(text)[:1024] for text in dict.fromkeys(unread)][:MAX_ENTRIES])
     if period is not None:
-        result = replace(result, patch_ids=[patch.id for patch in period.patches], regressions=period.regressions)
+        result = replace(result, patch_ids=[patch.id for patch in period.patches], regressions=period.reported)
     context.remember(regression_check=result)
 
 
@@ -101,7 +101,7 @@ def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, u
     period, seen = read_logs(context.target, period, unread, may_read=may_read)
     seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)
     seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled)
-    return ledger.updated(context.target, period, seen, context.now())
+    return ledger.updated(context.target, period, seen, context.now(), unread)
 
 
 def _require_sight(context: JobContext) -> None:

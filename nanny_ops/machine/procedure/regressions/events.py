@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from nanny_ops.machine.procedure.health.logs import reading, symptoms
 from nanny_ops.machine.procedure.health.logs.counts import Events
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.regressions import faults
 from nanny_ops.machine.procedure.regressions.period import KEPT, GoodDays, ObservedPatch
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, bounded, key_of, stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
@@ -44,6 +45,8 @@ def query(days: GoodDays, look: Look, known: Sequence[Regression] = ()) -> Query
 def read(days: GoodDays, answer: QueryResult, patches: Sequence[ObservedPatch] = ()) -> Counted:
     """Compare the answer to :func:`query` with the days before the patch."""
     logged = reading.read(answer)
+    logged = replace(logged, before=faults.out_of_history(logged.before, days.faults))
+    logged = replace(logged, since=faults.out_of_recent(logged.since, days.faults))
     later = [patch.ended for patch in patches if patch.began > days.began]
     found = symptoms.symptoms(logged, days.events, later_patches=later)
     is_calm = bool(logged.time) and not any(map(_has_begun_to_fail, found))
@@ -85,8 +88,5 @@ def _to_symptom(found: symptoms.Symptom) -> Symptom:
         count_before=Tally(good=before.good, bad=before.bad),
         count_since=Tally(good=since.good, bad=since.bad),
         quote=found.quote,
-        is_weak=found.ability == "error_line",
-        strangers_can_cause=found.ability != "job",
     )
-    last_success = since.last_good or before.last_good
-    return Symptom(bounded(regression), list(found.paths), last_success if last_success < found.since else 0)
+    return Symptom(bounded(regression), list(found.paths), found.worked_at, found.errors, found.status)

@@ -3,12 +3,11 @@
 from dataclasses import replace
 from datetime import datetime
 
-from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.logs import symptoms
-from nanny_ops.machine.procedure.regressions import blame, changes
+from nanny_ops.machine.procedure.regressions import changes, evidence
 from nanny_ops.machine.procedure.regressions.period import KEPT, Period
 from nanny_ops.machine.procedure.regressions.seen import Seen
-from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds, stamp
+from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds
 from nanny_ops.machine.procedure.target_query import Commands
 from nanny_ops.protocol.regression import (
     COUNTED,
@@ -17,12 +16,12 @@ from nanny_ops.protocol.regression import (
     MAX_ENTRIES,
     OBSERVATION_PERIOD,
     UNUSED,
-    LaterChange,
     Regression,
+    SuspectedUpdate,
 )
 
-#: Searches for suspects in one check; each takes up to two calls into the target. Further symptoms wait for the next.
-MAX_SEARCHES = 6
+#: Symptoms whose evidence one check gathers; further ones wait for the next check.
+MAX_SEARCHES = 10
 #: Seconds without a failure after which a symptom ends, although no success has shown that; a job may be a monthly one.
 _QUIET = {
     "process": symptoms.QUIET,
@@ -32,35 +31,48 @@ _QUIET = {
 }
 
 
-def updated(target: Commands, period: Period, seen: Seen, now: datetime) -> Period:
-    """Return a period after a check; the target is asked only for the suspects of new symptoms."""
+def updated(target: Commands, period: Period, seen: Seen, now: datetime, unread: list[str]) -> Period:
+    """Return a period after a check; what the target does not answer is added to ``unread``."""
     period = changes.noted(period, seen.changes)
     present = {one.regression.key: one.regression for one in seen.symptoms}
-    known = {one.key: _followed(period, one, present.get(one.key), seen, now) for one in period.regressions}
-    new = [one for one in seen.symptoms if _is_new(one.regression, known.get(one.regression.key), seen)]
-    known |= {one.key: one for one in _explained(target, period, new, seen, now)}
+    earlier = {one.key: one for one in period.regressions}
+    known = {key: _followed(period, one, present.get(key), seen, now) for key, one in earlier.items()}
+    new = [one for one in seen.symptoms if _needs_evidence(one.regression, earlier.get(one.regression.key), seen)]
+    new.sort(key=lambda one: (one.regression.key in earlier, one.regression.signal == "error_line"))
+    known |= {one.key: one for one in _with_evidence(target, period, new, seen, now, unread)}
     ordered = sorted(known.values(), key=lambda one: (not one.is_open, one.is_weak, -seconds(one.last_at)))
-    return replace(period, regressions=ordered[:MAX_ENTRIES])
+    patches = [patch.seen_in(seen.look) if seen.look else patch for patch in period.patches]
+    return replace(period, regressions=ordered[:MAX_ENTRIES], patches=patches)
 
 
-def _is_new(present: Regression, known: Regression | None, seen: Seen) -> bool:
+def _needs_evidence(present: Regression, known: Regression | None, seen: Seen) -> bool:
     if present.state != FAILS or present.service in seen.stopped:
         return False
-    return known is None or (not known.is_open and present.last_at > known.last_at)
+    if known is None:
+        return True
+    # A peer that was away must not hide a fault of the update which shows once it is back.
+    may_have_new_cause = known.signal in ("job", "request") and bool(known.other_cause) and not known.later_changes
+    has_worked_between = known.is_weak and known.signal in COUNTED and present.since > known.last_at
+    return present.last_at > known.last_at and (not known.is_open or may_have_new_cause or has_worked_between)
 
 
 def _followed(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> Regression:
-    """Return a regression of an earlier check in its present state; its beginning and its suspects stay."""
+    """Return a regression of an earlier check in its present state; its beginning and its evidence stay."""
     if not known.is_open:
         return known
-    suspects = [replace(one, is_installed=changes.is_installed(period, one)) for one in known.suspects]
-    known = replace(known, suspects=suspects)
     if present is not None and present.state == FAILS:
-        has_failed_again = present.last_at > known.last_at
-        if has_failed_again and not _stopped_servers(period, seen):
-            known = replace(known, is_weak=known.is_weak and present.is_weak)
         known = replace(known, text=present.text, last_at=present.last_at, count_since=present.count_since)
+    known = replace(known, suspects=[_as_installed(period, one, seconds(known.last_at)) for one in known.suspects])
     return replace(known, state=_state(period, known, present, seen, now))
+
+
+def _as_installed(period: Period, suspect: SuspectedUpdate, failed_at: float) -> SuspectedUpdate:
+    """Return a suspect as it is now. A newer version with which the symptom has gone on takes its place."""
+    for patch in period.patches:
+        for update in patch.updates:
+            if update.name == suspect.name and patch.ended < failed_at and changes.is_installed(period, update):
+                return replace(update, why=suspect.why, has_worked=suspect.has_worked)
+    return replace(suspect, is_installed=changes.is_installed(period, suspect))
 
 
 def _state(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> str:
@@ -88,50 +100,15 @@ def _after_replacement(period: Period, known: Regression) -> str:
     return ENDED if has_no_successes and not known.suspects[0].is_installed else UNUSED
 
 
-def _explained(target: Commands, period: Period, new: list[Symptom], seen: Seen, now: datetime) -> list[Regression]:
-    """Return the new symptoms that a patch may have caused; those of one signal and service share their suspects."""
-    before = period.good_state.before
-    searched: dict[tuple[str, str], Regression] = {}
+def _with_evidence(
+    target: Commands, period: Period, new: list[Symptom], seen: Seen, now: datetime, unread: list[str]
+) -> list[Regression]:
+    """Return the symptoms that have begun after a patch."""
+    observed = [(one, patches) for one in new if (patches := evidence.candidates(period, one, now))]
     found = []
-    for symptom in sorted(new, key=lambda one: one.regression.is_weak):
-        regression = symptom.regression
-        patches = blame.candidates(period, symptom, now)
-        is_only_logged = regression.signal == "error_line"
-        if not patches or (is_only_logged and not blame.uses_an_update(regression.service, patches, symptom.paths)):
-            continue
-        group = (regression.signal, regression.subject if regression.signal == "job" else regression.service)
-        if like := searched.get(group):
-            quote = regression.quote or like.quote
-            regression = replace(regression, suspects=like.suspects, patch_id=like.patch_id, quote=quote)
-        elif len(searched) < MAX_SEARCHES:
-            regression = blame.explain(target, before, patches, symptom, seen)
-            searched[group] = regression
+    for symptom, patches in observed[:MAX_SEARCHES]:
+        if regression := evidence.gather(target, period, patches, symptom, seen):
+            found.append(regression)
         else:
-            continue
-        if regression.suspects or not is_only_logged:
-            found.append(_with_later_changes(period, regression, seen))
+            unread.append(f"{symptom.regression.text} The updates that it uses could not be read.")
     return found
-
-
-def _with_later_changes(period: Period, regression: Regression, seen: Seen) -> Regression:
-    """Add the admin's changes. A server that was stopped lets its clients fail, unless their error names an update."""
-    later = changes.beside(period, seen.changes, regression)
-    is_named = any(one.why == "named" for one in regression.suspects)
-    stopped = [] if is_named else _stopped_servers(period, seen)
-    return replace(regression, later_changes=[*stopped, *later], is_weak=regression.is_weak or bool(stopped))
-
-
-def _has_lost_engine(seen: Seen) -> bool:
-    """Return whether Docker has died or hangs; its containers then look as if they had been removed."""
-    engine = seen.look.engine if seen.look else None
-    return (engine is None or engine.started is None) and "docker.service" not in seen.stopped
-
-
-def _stopped_servers(period: Period, seen: Seen) -> list[LaterChange]:
-    """Return the stopped services that others in the target are likely to need."""
-    found = []
-    for name in blame.needed(period.good_state.before):
-        if name in seen.stopped and not (name.startswith(CONTAINER) and _has_lost_engine(seen)):
-            unit = seen.look.find(name) if seen.look else None
-            found.append(LaterChange(kind="stop", name=name, at=stamp(unit.ended if unit else 0)))
-    return found[: changes.MAX_NAMED]

@@ -1,7 +1,7 @@
 """What a node keeps of a target's observation period; times are seconds since 1970 by the target's clock."""
 
 import contextlib
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Self
@@ -11,6 +11,7 @@ import msgspec
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.logs.counts import Events
+from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
 from nanny_ops.machine.trust.policy import HOST
@@ -26,9 +27,27 @@ KEPT = timedelta(days=35)
 _OBSERVED = OBSERVATION_PERIOD + timedelta(days=1)
 
 
+@dataclass(frozen=True)
+class LeftContainer:
+    """A container as a patch has left it."""
+
+    id: str
+    image_id: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class Fault:
+    """The time in which an update has caused failures, and their number for one subject."""
+
+    began: int
+    ended: int
+    subject: str = ""
+    failures: int = 0
+
+
 @dataclass(frozen=True, kw_only=True)
 class ObservedPatch:
-    """A patch that has passed its health check."""
+    """A patch whose updates have stayed installed."""
 
     id: str
     #: Its end by the node's clock.
@@ -43,6 +62,14 @@ class ObservedPatch:
     images: list[ImageUpdate] = field(default_factory=list)
     applications: list[Suspect] = field(default_factory=list)
     users: list[ServiceUpdates] = field(default_factory=list)
+    #: The services that no check has seen in a process from after the patch.
+    not_restarted: list[str] = field(default_factory=list)
+    containers: dict[str, LeftContainer] = field(default_factory=dict)
+
+    def seen_in(self, look: Look) -> Self:
+        """Return it after a later look at its target."""
+        units = (look.find(name) for name in self.not_restarted)
+        return replace(self, not_restarted=[one.name for one in units if one and one.started < self.began])
 
     def is_observed(self, now: datetime) -> bool:
         """Return whether a new symptom is still put down to it."""
@@ -60,6 +87,8 @@ class GoodDays:
     log_sizes: dict[str, int] = field(default_factory=dict)
     #: When each later patch and check began and ended; their restarts and questions leave lines in the logs too.
     own_work: list[tuple[int, int]] = field(default_factory=list)
+    #: The failures of these times are no part of the usual state.
+    faults: list[Fault] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -80,11 +109,23 @@ class Period:
     #: When each package was last found in another version.
     changed_at: dict[str, int] = field(default_factory=dict)
     regressions: list[Regression] = field(default_factory=list)
+    #: When each downgrade began and ended.
+    downgrades: list[tuple[int, int]] = field(default_factory=list)
 
     @property
     def system(self) -> str:
         """Return a word that differs for another guest with the same number."""
         return self.good_state.before.served.system
+
+    @property
+    def reported(self) -> list[Regression]:
+        """Return the symptoms without the error lines of services that use no update."""
+        return [one for one in self.regressions if one.suspects or one.signal != "error_line"]
+
+    def was_patching(self, time: float) -> bool:
+        """Return whether a patch or a downgrade was at work."""
+        spans = [*((patch.began, patch.ended) for patch in self.patches), *self.downgrades]
+        return any(began <= time <= ended for began, ended in spans)
 
     def is_due(self, now: datetime) -> bool:
         """Return whether a check has anything to look for."""

@@ -4,6 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
+from nanny_ops.diagnosis import blame
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import probe, probe_checks, target_query
 from nanny_ops.machine.procedure.health import abilities, baseline, difference, fetching, look
@@ -118,8 +119,7 @@ def to_symptom(finding: Finding, now: Look) -> Symptom:
         text=f"{finding.change.text}.",
         before=f"It {_BEFORE[item.kind]} before the patch.",
         quote=finding.line,
-        is_weak=finding.weight == "weak",
-        strangers_can_cause=item.kind != "timer",  # by day, a client can crash or overload any server
+        other_cause=blame.UNSTEADY if finding.weight == "weak" else "",
     )
     return Symptom(bounded(regression))
 
@@ -143,9 +143,9 @@ def restarted_containers(period: Period, now: Look) -> list[Symptom]:
             last_at=stamp(container.started),
             text=f"Docker has restarted {name} {counted(container.restarts, 'time')}.",
             before="Before the patch, it had needed no restart.",
-            strangers_can_cause=True,
         )
-        found.append(Symptom(bounded(regression)))
+        # Docker tells neither when the first restart was, nor how much use came before it.
+        found.append(Symptom(bounded(regression), worked_at=container.started))
     return found
 
 
@@ -165,7 +165,6 @@ def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Sy
             last_at=stamp(now.time),
             text=f"The probe '{result.name}' fails: {result.reason}",
             before="It passed at the end of the patch.",
-            strangers_can_cause=True,
         )
         failed.append(Symptom(bounded(regression)))
     return failed, [result.name for result in results if result.healthy is None]

@@ -10,10 +10,13 @@ from nanny_ops.machine.procedure.target_query import Commands, Query
 
 #: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
 _LAST_WORDS = 'journalctl -q -o cat -n 2 _PID=1 "UNIT=$1"'
-#: Prints whether the kernel has killed a container for lack of memory, which leaves the exit code of a forced stop.
-_LACKED_MEMORY = (
-    'HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock '
-    'docker container inspect -f "{{.State.OOMKilled}}" -- "$1"'
+#: Prints whether the kernel has killed a container for lack of memory, which leaves the exit code of a forced stop; and
+#: whether a user has stopped it, whatever its exit code is. Only the engine's own file tells the latter.
+_HOW_ENDED = (
+    'export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock; '
+    'docker container inspect -f "{{.State.OOMKilled}}" -- "$1"; '
+    'file=$(docker info -f "{{.DockerRootDir}}")/containers/$(docker container inspect -f "{{.Id}}" -- "$1"); '
+    'grep -q "HasBeenManuallyStopped.:true" "$file/config.v2.json" && echo stopped'
 )
 #: The exit codes that ``docker stop`` leaves.
 _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
@@ -26,7 +29,7 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
     """Return those services and timers, and the jobs of such timers. It calls the target only if a service is down."""
     stopped: set[str] = set()
     doubtful: list[Unit] = []
-    killed: list[Container] = []
+    ended: list[Container] = []
     for item in before.served.items:
         present = now.served.find(item.kind, item.name)
         if item.kind not in ("service", "timer") or not item.works or (present and present.works):
@@ -34,23 +37,29 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
         old, unit = before.find(item.name), now.find(item.name)
         if old is None or not old.has_status or old.is_at_work:
             continue
+        if isinstance(unit, Container) and unit.exit_status and not unit.is_on_its_way:
+            ended.append(unit)
         if unit is None or _is_plainly_stopped(old, unit, has_booted=now.boot != before.boot):
             stopped |= {item.name, item.name.replace(".timer", ".service")}
-            if isinstance(unit, Container) and unit.exit_status == 128 + signal.SIGKILL:
-                killed.append(unit)
         elif unit.name.endswith(".service") and not unit.is_on_its_way:
             doubtful.append(unit)
     queries = [Query(argv=["sh", "-c", _LAST_WORDS, "last_words", unit.name], seconds=5) for unit in doubtful]
     for unit, answer in zip(doubtful, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
         if _was_told_to_stop(unit, answer.output if answer.code == 0 else ""):
             stopped.add(unit.name)
-    return stopped - _out_of_memory(target, killed[:MAX_ASKED])
+    return _by_docker(target, stopped, ended)
 
 
-def _out_of_memory(target: Commands, killed: list[Container]) -> set[str]:
-    queries = [Query(argv=["sh", "-c", _LACKED_MEMORY, "lacked_memory", one.id], seconds=10) for one in killed]
-    answers = zip(killed, target_query.run_queries(target, queries), strict=False)
-    return {one.name for one, answer in answers if "true" in answer.output.splitlines()}
+def _by_docker(target: Commands, guessed: set[str], ended: list[Container]) -> set[str]:
+    """Return the stopped services, after Docker has said how some containers have ended."""
+    stopped = set(guessed)
+    queries = [Query(argv=["sh", "-c", _HOW_ENDED, "how_ended", one.id], seconds=15) for one in ended]
+    for container, answer in zip(ended, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
+        if "stopped" in answer.output.splitlines():
+            stopped.add(container.name)
+        elif "true" in answer.output.splitlines():
+            stopped.discard(container.name)
+    return stopped
 
 
 def _is_plainly_stopped(old: Unit, unit: Unit, *, has_booted: bool) -> bool:

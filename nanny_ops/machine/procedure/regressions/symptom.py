@@ -27,6 +27,9 @@ class Symptom:
     paths: list[str] = field(default_factory=list)
     #: The time of its last success before it began; 0 if unknown.
     worked_at: float = 0
+    #: The error lines that came with its failures, the most telling first, and their HTTP status if they have one.
+    errors: tuple[str, ...] = ()
+    status: int = 0
 
 
 def key_of(signal: str, subject: str, service: str = "") -> str:
@@ -43,10 +46,12 @@ def bounded(regression: Regression) -> Regression:
 
     return replace(
         regression,
+        strangers_can_cause=True,  # so that a control plane of 0.7.0 delays a security fix only once
         subject=plain(regression.subject)[:255],
         service=plain(regression.service)[:255],
         text=clean(regression.text, 1024),
         before=clean(regression.before, 1024),
+        other_cause=clean(regression.other_cause, 1024),
         quote=clean(_OF_A_CLIENT.sub("...", regression.quote[:2000]), 512),
     )
 

@@ -1,7 +1,6 @@
 """The regression check over a week of patches; ``tests/machines/test_regression_check.py`` has a real guest."""
 
 import json
-from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,8 +12,6 @@ from nanny_ops.machine.investigation import patch_reading, profile_reading
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.health.baseline import Baseline
-from nanny_ops.machine.procedure.health.logs import reading
-from nanny_ops.machine.procedure.health.logs.counts import Counts, Events
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.regressions import check, states, symptom
 from nanny_ops.machine.run import ProcessResult
@@ -24,78 +21,8 @@ from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.diagnosis import Scope
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED, Regression
 from nanny_ops.protocol.text import clock
-from tests.unit.machine.procedure.regressions.week import Week
-from tests.unit.machine.procedure.stage import UNIT, ended
-
-APP, JOB, HOUR, DAY = "app.service", "export.service", 3600, 86_400
-
-
-class Guest(Week):
-    """A guest with a service of the package ``app``, and a job that calls ``tool``."""
-
-    def __init__(self, directory: Path) -> None:
-        super().__init__(directory)
-        self.versions = {"app": "1", "tool": "1", "other": "1"}
-        self.state, self.file_state, self.last_words, self.system = "active", "enabled", "", "a"
-        self.back_at = float("inf")
-        self.runs: list[tuple[int, bool]] = []
-        self.edits: list[str] = []
-        self.scripts: list[str] = []
-        self._usual, self.play.target.one = self.play.target.one, self._answer
-
-    def now(self) -> int:
-        return int(self.play.time.now)
-
-    def after(self, seconds: int) -> "Guest":
-        self.play.time.now += seconds
-        return self
-
-    def patch(self, action: str = "upgrade", **versions: str) -> None:
-        self.after(HOUR).versions |= versions
-        self.run_patch(lambda: [{"name": name, "version": new, "action": action} for name, new in versions.items()])
-        self.after(HOUR)
-
-    def run_job(self, *, works: bool) -> None:
-        self.runs.append((self.after(HOUR).now(), works))
-
-    def read_logs(self, began: int) -> reading.Reading:
-        def counted(runs: list[tuple[int, bool]]) -> list[Events]:
-            good, bad = ([time for time, works in runs if works is result] for result in (True, False))
-            last_good, last_bad = max(good, default=0), max(bad, default=0)
-            streak = [time for time in bad if time > last_good]
-            times = {"first_bad": min(bad, default=0), "streak_began": min(streak, default=0)}
-            counts = Counts(len(good), len(bad), len(bad), len(streak), last_good=last_good, last_bad=last_bad, **times)
-            return [Events("job", JOB, "", JOB, counts)] if runs else []
-
-        before = [run for run in self.runs if run[0] < began]
-        return reading.Reading(counted(before), counted(self.runs[len(before) :]), time=self.now())
-
-    def _answer(self, argv: Sequence[str]) -> ProcessResult:
-        state = "active" if self.now() >= self.back_at else self.state
-        sub = {"active": "running", "failed": "failed", "inactive": "dead"}[state]
-        service = "" if state == "inactive" else f"service {APP} {sub} app {APP}\n"
-        self.play.target.serving = f"{service}end {self.system}\n"
-        unit = [APP, APP, "simple", state, sub, "success", self.file_state, "loaded", "0", "7", *[""] * 11]
-        uses = [f"{APP} unit app 0", f"{JOB} called tool 0"]
-        packages = [f"package {name} {version}" for name, version in self.versions.items()]
-        rows = {
-            "units": [f"now\t{self.now()}\tboot", "\t".join(["unit", *unit]), "end"],
-            "changes": [f"now {self.now()}", *packages, *self.edits, "end"],
-            "uses": [row for row in uses if {"--all", row.split()[0]} & set(argv)],
-            "last_words": [self.last_words],
-            "sources": argv[5:6],
-        }
-        self.scripts += argv[3:4]
-        return ended(0, "\n".join(rows[argv[3]]).encode()) if argv[3:] and argv[3] in rows else self._usual(argv)
-
-
-@pytest.fixture
-def guest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guest:
-    made = Guest(tmp_path)
-    monkeypatch.setattr(reading, "read", lambda answer: made.read_logs(int(answer.output)))
-    made.run_job(works=True)
-    made.patch(app="2", tool="2", other="2")
-    return made
+from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
+from tests.unit.machine.procedure.stage import UNIT
 
 
 def names(regression: Regression) -> list[str]:
@@ -164,18 +91,11 @@ def test_after_a_downgrade_a_job_stays_open_until_it_has_run(guest: Guest) -> No
     assert guest.firm()[JOB].state == ENDED
 
 
-def test_later_changes_of_the_admin_are_named(guest: Guest) -> None:
-    guest.versions["plugin"] = "1"
-    guest.edits = [f"edited {guest.now()} {path}" for path in ("/etc/app/app.conf", "/etc/apparmor.d/other")]
-    guest.state = "failed"
-    assert [one.name for one in guest.firm()[APP].later_changes] == ["/etc/app/app.conf", "plugin"]
-
-
 def test_a_probe_of_the_patch_runs_by_day_too(guest: Guest) -> None:
     guest.probes.append(UNIT)
     guest.patch(app="3")
     guest.play.target.works_with = ()
-    assert [one.version for one in guest.firm()[f"unit {APP}"].suspects] == ["3"]
+    assert [one.subject for one in guest.check().regressions] == [f"unit {APP}"]
 
 
 def test_a_patch_that_was_rolled_back_is_not_blamed(guest: Guest) -> None:

@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
+from nanny_ops.diagnosis import blame
 from nanny_ops.machine.interface.plan import Plan, RegressionPlan
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import check
@@ -57,6 +58,10 @@ class Week:
         result = self.check()
         assert result.unread == []
         return {one.subject: one for one in result.regressions if not one.is_weak}
+
+    def judged(self, subject: str) -> blame.Blame:
+        """Run a check, and return the blame for one of its symptoms."""
+        return next(blame.judge(one) for one in self.check().regressions if one.subject == subject)
 
     def period(self) -> Period:
         return PeriodStore(self.play.directory, self.play.node.vmid).read()

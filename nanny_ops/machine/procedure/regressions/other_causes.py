@@ -1,0 +1,166 @@
+"""What else than a patch explains a symptom: its own errors, the files that they name, or a change of the admin."""
+
+import re
+import signal
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from pathlib import Path
+
+from nanny_ops.diagnosis.sources import error_causes
+from nanny_ops.diagnosis.sources.error_causes import Cause
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure.health.container import CONTAINER
+from nanny_ops.machine.procedure.health.unit import number
+from nanny_ops.machine.procedure.regressions import changes, neighbours
+from nanny_ops.machine.procedure.regressions.leads import NOT_FOUND, Leads
+from nanny_ops.machine.procedure.regressions.period import Period
+from nanny_ops.machine.procedure.regressions.seen import Seen
+from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds, stamp
+from nanny_ops.machine.procedure.target_query import Commands, Query
+from nanny_ops.patch_scripts.assembled import compact
+from nanny_ops.protocol.regression import LaterChange
+
+#: Paths of each kind that are looked at.
+MAX_PATHS = 12
+#: Seconds by which a change may seem to follow the failure that it has caused.
+SLACK = 5
+_PATH = re.compile(r"(?<![\w./*:-])/[\w.@+-]+/[\w.@+/-]{0,200}\w", re.ASCII)
+#: An update may remove a file in these places, or begin to ask for one.
+_OF_PACKAGES = re.compile(r"/(usr/(?!local/)|lib|s?bin/|etc/|run/|proc/|sys/|dev/|var/(lib|cache|log|run|spool)/)")
+_KILLED = 128 + signal.SIGKILL
+
+
+@dataclass
+class Surroundings:
+    """The answer of ``other_causes.sh``; times are by path."""
+
+    edited: dict[str, int] = field(default_factory=dict)
+    #: When the owner or the mode of a named file, or of its folder, has changed.
+    permitted: dict[str, int] = field(default_factory=dict)
+    #: When the nearest folder of a missing file has last changed.
+    absent: dict[str, int] = field(default_factory=dict)
+    full: list[str] = field(default_factory=list)
+    killed_at: int = 0
+
+
+def look_around(target: Commands, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
+    """Ask the target about the files of some services, and about those that their errors name."""
+    containers = [name.removeprefix(CONTAINER) for name in leads.services if name.startswith(CONTAINER)]
+    named = [] if containers else list(dict.fromkeys(_PATH.findall(" ".join(leads.errors))))
+    words = [f"own={path}" for path in own_paths[:MAX_PATHS]] + [f"named={path}" for path in named[:MAX_PATHS]]
+    words += [f"container={name}" for name in containers]
+    files = (Path(shell.__file__).with_name("docker.sh"), Path(__file__).with_suffix(".sh"))
+    script = compact("".join(file.read_text("ascii") for file in files))
+    query = Query(argv=["sh", "-c", script, "other_causes", str(since), *words], seconds=30, max_output=40_000)
+    (answer,) = target_query.run_queries(target, [query])
+    found = Surroundings()
+    for row in answer.output.splitlines():
+        match row[:255].split(" "):
+            case ["edited", time, path]:
+                found.edited[path] = number(time)
+            case ["present" | "folder" as kind, changed, written, path]:
+                if kind == "present" or changed != written:
+                    found.permitted[path] = number(changed)
+            case ["absent", time, path]:
+                found.absent[path] = number(time)
+            case ["full", path]:
+                found.full.append(path)
+            case ["died", time, code] if number(code) == _KILLED:
+                found.killed_at = number(time)
+    return found
+
+
+@dataclass(frozen=True, kw_only=True)
+class Circumstances:
+    """All that is known around one symptom."""
+
+    period: Period
+    seen: Seen
+    symptom: Symptom
+    leads: Leads
+    around: Surroundings
+    #: The changed packages that its services use.
+    packages: list[str]
+    #: The beginning of the first patch that may be to blame.
+    patched_at: int
+
+    def cause(self) -> Cause | None:
+        """Return the surest cause outside the patch."""
+        found = [
+            *self._stopped_servers(),
+            error_causes.in_lines(self.leads.errors),
+            *self._named_files(),
+            *self._changes(),
+            *self._containers(),
+            *self._signs(),
+        ]
+        return max(filter(None, found), key=lambda one: one.is_certain, default=None)
+
+    def later_changes(self) -> list[LaterChange]:
+        """Return what somebody else has changed in its services since the patch, the earliest first."""
+        edited = dict(self.around.edited)
+        for path, time in self.seen.changes.edited_at.items():
+            is_named = path in self.around.permitted
+            if is_named or any(changes.configures(path, name) for name in self.leads.services):
+                edited[path] = time
+        found = [LaterChange(kind="configuration", name=path, at=stamp(time)) for path, time in edited.items()]
+        found += [one for one in self.period.package_changes if one.name in self.packages]
+        return sorted((one for one in found if self._is_later(seconds(one.at))), key=lambda one: one.at)
+
+    def _is_later(self, time: float) -> bool:
+        return time > self.patched_at and not self.period.was_patching(time)
+
+    def _changes(self) -> Iterator[Cause]:
+        regression = self.symptom.regression
+        for change in reversed(self.later_changes()):
+            if seconds(change.at) <= seconds(regression.since) + SLACK:
+                yield Cause(f"{change.name} was changed before it began, and not by a patch.")
+            elif regression.signal in ("process", "error_line") and change.at >= regression.last_at:
+                yield Cause(f"It has not occurred since {change.name} was changed.", is_certain=False)
+
+    def _named_files(self) -> Iterator[Cause]:
+        for line in self.leads.errors:
+            if error_causes.is_defect(line):
+                continue
+            paths = _PATH.findall(line)
+            for path, time in self.around.absent.items():
+                is_admins = self._is_later(time) or not _OF_PACKAGES.match(path)
+                if path in paths and is_admins and error_causes.says(error_causes.ABSENT, line):
+                    yield Cause(f"{path} does not exist.")
+            for path, time in self.around.permitted.items():
+                if path in line and self._is_later(time) and error_causes.says(error_causes.DENIED, line):
+                    yield Cause(f"It may not use {path}, which was changed after the patch.")
+
+    def _stopped_servers(self) -> Iterator[Cause]:
+        seen = self.seen
+        # The stop may be that of a server which this service does not need.
+        is_certain = not any(map(error_causes.is_defect, self.leads.errors))
+        for name in neighbours.needed(self.period.good_state.before):
+            if name in seen.stopped and not (name.startswith(CONTAINER) and seen.has_lost_engine):
+                yield Cause(f"{name} was stopped after the patch.", is_certain)
+
+    def _containers(self) -> Iterator[Cause]:
+        left = self.period.patches[-1].containers
+        for name, container in (self.seen.look.containers if self.seen.look else {}).items():
+            if name in self.leads.services and name in left and container.id != left[name].id:
+                if container.image_id != left[name].image_id:
+                    yield Cause(f"{name} has got another image, and not by a patch.")
+                else:  # an admin also does that to a container that fails already
+                    yield Cause(f"{name} was recreated after the patch.", is_certain=False)
+
+    def _signs(self) -> Iterator[Cause]:
+        regression = self.symptom.regression
+        unit = self.seen.look.find(regression.service) if self.seen.look else None
+        if unit is not None and not unit.is_up and (unit.result == "oom-kill" or unit.exit_status == _KILLED):
+            yield error_causes.WAS_KILLED
+        if regression.signal == "process" and self._is_later(self.around.killed_at):
+            yield error_causes.WAS_KILLED
+        if any(map(error_causes.is_defect, self.leads.errors)):
+            return
+        yield from (Cause(f"{path} is full.", is_certain=False) for path in self.around.full)
+        if self.symptom.status in (HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT):
+            yield error_causes.NO_ANSWER
+        if self.symptom.status in NOT_FOUND:
+            yield Cause("The page no longer exists.", is_certain=False)

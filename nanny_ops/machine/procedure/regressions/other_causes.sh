@@ -1,0 +1,42 @@
+# shellcheck shell=sh disable=SC2086,SC2016
+# Print what else may explain a symptom; other_causes.py reads the rows. It reads no file's content.
+# Arguments: the time of the patch, then own=PATH (a script, unit or folder of the service), named=PATH (from its
+# error) and container=NAME. Follows health/docker.sh.
+export LC_ALL=C
+since=$1
+shift
+minutes=$((($(date +%s) - since) / 60 + 1))
+
+# Code, settings, and what pip, npm and Composer have installed; not the data or the cache of an application.
+edits() {
+    if [ -f "$1" ]; then stat -L -c 'edited %Y %n' "$1"; return; fi
+    timeout 3 find "$1/" -xdev -maxdepth 5 -type d \( -name node_modules -o -name vendor -o -name .git -o -name '*cache*' -o -name 't*mp' \
+        -o -name templates_c -o -name storage -o -name data -o -name uploads \) -prune -o -mmin "-$minutes" -exec stat -c 'edited %Y %n' {} + |
+        grep -E '\.(py|php|p[lm]|rb|js|sh|jar|conf|cfg|env|ini|toml|ya?ml|htaccess|htpasswd|crt|pem|dist-info)$|/(config|settings|package-lock)\.json$|/(Caddyfile|composer\.lock)$' |
+        sort | head -n 40
+}
+# The times of the last change of a file's attributes and of its content; also for its folder, or the nearest that exists.
+named() {
+    path=$1
+    timeout 3 stat -L -c "present %Z %Y $1" "$1"
+    is_absent=$?
+    [ $is_absent -le 1 ] || return 0
+    while path=${path%/*} && [ -n "$path" ] && [ ! -e "$path" ]; do :; done
+    if [ $is_absent = 1 ]; then stat -L -c "absent %Y $1" "$path/"; else stat -L -c 'folder %Z %Y %n' "$path/"; fi
+}
+container() {
+    docker_runs || return 0
+    timeout 5 docker container inspect -f '{{range .Mounts}}{{if eq .Type "bind"}}{{println .Source}}{{end}}{{end}}' -- "$1" |
+        grep -vE '^/(proc|sys|dev|run|var/run|etc/(localtime|timezone))?(/|$)|\.(db|sqlite3?|log)$|^$' | head -n 5 | while read -r source; do edits "$source"; done
+    timeout 5 docker events --since "$since" --until 0s -f event=die -f "container=$1" --format 'died {{.Time}} {{.Actor.Attributes.exitCode}}' | tail -n 1
+}
+
+for word; do
+    case $word in
+        own=*) edits "${word#*=}" ;;
+        named=*) named "${word#*=}" ;;
+        container=*) container "${word#*=}" ;;
+    esac
+done
+timeout 3 df -P | awk 'NR == FNR { if ($4 ~ /^rw/) writable[$2]; next } $2 > 0 && $4 == 0 && $6 in writable { print "full", $6 }' /proc/mounts -
+echo end
