@@ -18,7 +18,9 @@ _PARTS = {
     "logs/sources": (
         "docker",
         "logs/places",
-        *(f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events", "tallies")),
+        "logs/cron",
+        *(f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events")),
+        *(f"logs/{name}.awk" for name in ("cron", "course", "tallies")),
     ),
     "next_start": ("config_tests", "log_files", "needs"),
     "runtimes": ("needs",),

@@ -5,13 +5,12 @@ from typing import Literal
 
 from nanny_ops.diagnosis.comparison import Observation
 
-#: ``work`` is a request that is known only by the words with which a service logs its success.
+#: ``work`` is no longer counted, but the stored counts of data format 8 have it.
 Signal = Literal["job", "process", "request", "work", "error_line"]
 _ABILITIES: dict[Signal, str] = {
     "job": "succeeds",
     "process": "does not crash",
     "request": "serves",
-    "work": "serves",
     "error_line": "is not logged",
 }
 
@@ -35,6 +34,26 @@ class Counts:
     last_good: int = 0
 
 
+@dataclass(frozen=True, kw_only=True)
+class Course:
+    """What ``course.awk`` adds to the counts of a subject's failures since the patch."""
+
+    #: The prevailing HTTP status, or systemd's prevailing result, such as ``oom-kill`` or ``signal KILL``.
+    status: int = 0
+    result: str = ""
+    #: Whether the subject stands for all routes with one beginning.
+    is_group: bool = False
+    #: Whether the last failure came with a request or a connection.
+    is_visited: bool = False
+    #: The failures, with the error lines of one moment counted once.
+    occasions: int = 0
+    #: The uses before the first failure, in stretches that no patch divides: the time of the last, and their number.
+    earlier_uses: tuple[tuple[int, int], ...] = ()
+    later_uses: int = 0
+    #: The masked error lines that coincide with the failures; new kinds come first.
+    errors: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True)
 class Events:
     """What one log shows of one subject, either before or since a patch."""
@@ -42,11 +61,11 @@ class Events:
     signal: Signal
     #: The service or ``container:NAME``; empty if it is unknown, and for a job of cron.
     owner: str
-    #: The file; empty for the journal and syslog.
+    #: The file; empty for the journal, syslog and a container's output.
     log: str
     subject: str
     counts: Counts
-    #: The last failure, masked.
+    #: The last failure with the prevailing status or result, masked.
     quote: str = ""
 
     @property

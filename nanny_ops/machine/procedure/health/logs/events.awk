@@ -8,61 +8,58 @@ BEGIN {
     own_spans = split(own, span, " ")
 }
 # Return "before", "since", or nothing for a time that is too old, or within the patch or one of our own checks.
+# Sets "stretch" to the number of those that have ended.
 function period_of(time,    i) {
-    for (i = 1; i < own_spans; i += 2) if (time >= span[i] + 0 && time <= span[i + 1] + 0) return ""
+    stretch = 0
+    for (i = 1; i < own_spans; i += 2) if (time > span[i + 1] + 0) stretch++; else if (time >= span[i] + 0) return ""
     if (time < began) return time >= oldest ? "before" : ""
     return time >= since && time < now + 300 ? "since" : ""
 }
 # The fraction keeps the order of the lines of one second.
-function begin_event(time) { period = period_of(time); moment = time + ++sequence / 1e6; source = owner "\t" log_name; return period != "" }
+function begin_event(time) {
+    period = period_of(time); moment = time + ++sequence / 1e6; source = owner "\t" log_name; service = owner
+    # Without an owner, the logs of one folder are taken for those of one service.
+    if (service == "" && (service = log_name) !~ /^\/var\/log\/[^\/]*$/) sub(/[^\/]*$/, "", service)
+    return period != ""
+}
 function key(ability, subject) { return ability "\t" source "\t" subject }
 function succeed(id) {
     success_id[++successes] = id; success_at[successes] = moment
-    if (period == "before") worked[id]++
+    if (period == "before") worked[id]++; else note_use(id, 1)
 }
 # Whether a failure counts is decided at the end, by the rule with this name in tallies.awk.
-function fail(id, rule, text, is_certain) {
+function fail(id, rule, text, is_certain, result) {
     failure_id[++failures] = id; failure_at[failures] = moment; rules[failures] = rule; said[failures] = text; certain[failures] = is_certain
     clients[failures] = client; users[failures] = user; kinds[failures] = kind; sources[failures] = source
+    services[failures] = service; results[failures] = result ""
 }
-function crash(text, is_fault,    id) {
+# Only systemd gives a result; any other crash is known from words in a log.
+function crash(text, is_fault, result,    id) {
     id = key("process", owner == "" ? log_name : owner)
-    if (!crashed[id, int(moment), is_fault]++) fail(id, "always", text, is_fault)
+    if (!crashed[id, int(moment), is_fault]++) fail(id, result == "" ? "words" : "always", text, is_fault, result)
 }
 
 # A message of systemd about a service. A failure while it is stopped is none, and a failed start is no crash.
-function see_unit(time, unit, text,    state, is_fault) {
+function see_unit(time, unit, text,    state, is_fault, result) {
     if (unit ~ /^(nanny-|run-|user|systemd-coredump)|getty|wait-online/) return
     state = states[unit]
     if (text ~ /process exited/) { exits[unit] = text; return }
     states[unit] = text
     if (text ~ /^Finished/) is_job[unit] = 1
+    if (has(text, "Failed with result '[a-z-]+")) result = substr(found, 21)
+    if (result ~ /signal|core-dump/ && has(exits[unit], "/[A-Z]+")) result = "signal " substr(found, 2)
     if (text ~ /Failed with/ && exits[unit] != "") text = exits[unit] ", Failed with"
     delete exits[unit]
     owner = unit; sub(/@[0-9]+-[0-9a-f]*[.:].*/, "@.service", owner)
     if (!begin_event(time) || state ~ /^Stopping/) return
+    if (text ~ /^Stopping/ && unit ~ /[.]service$/) note_restart("", 10)
+    if (text ~ /^Started/ && owner == unit && !(unit in is_job)) note_restart(service, 5)
     sub(/^[^ ]+: /, "", text); is_fault = text ~ /SEGV|ABRT|BUS|\/ILL|FPE|SYS,|TRAP/
     if (text ~ /^(Deactivated succ|Succeeded)/ && owner == unit) succeed(key("job", unit))
-    if (text !~ /Failed with/ || text ~ /\/TERM|status=143/) return
+    if (text !~ /Failed with/ || (text ~ /\/TERM|status=143/ && result !~ /timeout|oom-kill/)) return
     sub(/, Failed with$/, "", text)
-    if (unit in is_job) fail(key("job", owner), "always", text, 1)
-    else if (is_fault || (owner == unit && state !~ /Failed|Deactivated|Succeeded/)) crash(text, is_fault)
-}
-
-# cron logs the start of a job, and at most its exit status or that it had output. Arguments may be secret.
-function see_cron(text,    word, total, i, name, run) {
-    source = "\t"
-    if (sub(/^\([^ ]+\) CMD \((\[[0-9]+\])?/, "", text)) {
-        gsub(/> *[^ ]+/, "", text); total = split(text, word, /[ ();]+/)
-        for (i = 1; i <= total; i++) if (word[i] ~ /^\/[A-Za-z0-9._\/-]+$/ && !index(name, word[i]) && length(name) < 60) name = name " " word[i]
-        if (name == "" && word[1] !~ /=/) name = " " word[1]
-        succeed(key("job", "cron:" name)); runs[pid] = successes
-        return
-    }
-    if (has(text, "#[0-9]+ failed")) run = runs[substr(found, 2) + 0]
-    else if (text ~ /No MTA installed/) for (i = 1; i < 20 && !run; i++) run = runs[pid + i]
-    if (!run || success_id[run] == "") return
-    moment = success_at[run]; fail(success_id[run], "always", text, text ~ /failed/); success_id[run] = ""
+    if (unit in is_job) fail(key("job", owner), "always", text, 1, result)
+    else if (is_fault || (owner == unit && state !~ /Failed|Deactivated|Succeeded/)) crash(text, is_fault, result)
 }
 
 # Many servers name the client only in the line before. Neither the answer of a name server nor a version is a client.
@@ -76,22 +73,26 @@ function find_client(text, time) {
 
 # A request counts for its route, and for all routes with the same first part, since some paths never come twice.
 function see_request(text,    name, id, group, is_browser) {
-    if (status ~ /301|308|408|409|412|416|423|429|444|499|501|505/) return
+    visits[service, int(moment)]++
+    if (path ~ /%0[Aa]/) has_line_break[int(moment)] = 1
+    if (is_node || status ~ /301|308|408|409|412|416|423|429|444|499|501|505/) return
     name = route(path); id = key("request", method " " name); is_browser = index(text, "Mozilla/")
     group = key("request", method " " (has(name, "^/[^/]+/") ? found : "/") "...")
     # Behind a proxy all clients have one address.
     if (status < 400 && period == "before") known[source, client] = 1
     if (has(text, "\" \"[A-Za-z]+")) client = client found
     if (status < 400) {
-        succeed(id); succeed(group); answered[source, name, client, int(moment)] = 1
+        succeed(id); succeed(group); answered[source, name, client, int(moment)] = is_served[source, client] = 1
         if (period == "before") known[id, client] = known[group, client] = known[source, client] = served[source, path] = 1
         return
     }
     # A restart ends the session of a browser that was left open.
     if (status ~ /40[13]/ && is_browser && name !~ /login|sign.?in/) return
     kind = name; user = path; text = method " " name " " status
-    fail(id, status, text, status >= 500)
-    if (status != 404 && status != 410) { fail(group, status, text, status >= 500); is_group[group] = 1 }
+    if (status >= 500 && period == "since") { fails_route[service, name] = 1; if (++failed_requests[source, int(moment)] > server_errors[int(moment)]) server_errors[int(moment)]++ }
+    if (status == 404 && !has_missed[source, client, name]++) missed_routes[source, client]++
+    fail(id, status, text, status >= 500, status)
+    if (status != 404 && status != 410) { fail(group, status, text, status >= 500, status); is_group[group] = 1 }
 }
 
 # The kind of a line is its first five words, without names and values.
@@ -101,7 +102,20 @@ function kind_of(text,    word, total, i, result, taken) {
     for (i = 1; i <= total && taken < 5; i++) if (!(word[i] in FILLER)) result = result "" (taken++ ? " " : "") word[i]
     return result
 }
+# What any visitor can cause. decisive_line.py knows such lines too, but only masked ones leave the target.
+function is_stray_line(text) {
+    if (text ~ /SSL_(do_handshake|read)/) return text !~ /upstream/
+    if (text ~ /(open|stat)\(\) ".*" failed \((2|20|36): |" is not found \(/) return text ~ /client: / || length(text) >= 500
+    if (text ~ /script .* not found or unable|File does not exist: |Primary script unknown|invalid URI path/) return 1
+    if (text ~ /directory index of|Cannot serve directory|forbidden by rule|denied by server configuration/) return 1
+    return text ~ /[Ii]nvalid user .* port |kex_exchange_identification|banner exchange: /
+}
 # Lines that differ only in their numbers are classified once.
+function shape_of(text,    shape) {
+    shape = text; gsub(/[1-9][0-9A-Fa-f]*/, "1", shape)
+    if (!(shape in tone_by)) classify(text, shape)
+    return shape
+}
 function classify(text, shape,    words, word, n, tone, work) {
     kind_by[shape] = kind_of(text)
     may_crash[shape] = tolower(text) ~ /sig|seg|core|panic|assert/
@@ -114,6 +128,9 @@ function classify(text, shape,    words, word, n, tone, work) {
     if (tone == "plain" && words ~ / login user | logged in | client connected from /) tone = "good"
     if (tone == "good" && words ~ / (re)?(start|load)| (stop|shut|listen|init|checkpoint)/) tone = "plain"
     if (words ~ / no auth attempts | (statement|detail) | deprecat/ && text !~ /ERROR/) tone = "plain"
+    if (words ~ / (unrecognized option|command not found|undefined symbol|no space left) /) tone = "bad"
+    if (tone != "good") has_reason[shape] = words ~ / (no such|not found|unrecognized|undefined|unknown option|no module|out of memory|too many|unreachable|no route|read only file) /
+    tells_restart[shape] = words ~ / (shutting down|sigterm|administrator command|starting up|listening (on|at)|resuming normal) /
     tone_by[shape] = tone; work_by[shape] = work
 }
 function see_crash(text,    lower) {
@@ -129,14 +146,36 @@ function see_crash(text,    lower) {
 # PAM and its server may write to different logs, so a login counts for the whole service.
 function login_key(from, who) { if (from !~ /^\t/) sub(/\t.*/, "", from); return from SUBSEP who }
 function note_login(who,    id) { id = login_key(source, who); if (who != "" && moment > last_login[id]) last_login[id] = moment }
-function see_words(text,    shape, work) {
+# The last file of a traceback may lead to the package.
+function is_frame(text) {
+    if (!sub(/^ *File "/, "", text)) return 0
+    sub(/".*/, "", text); frames[source] = text ~ /^\// ? text : ""
+    return 1
+}
+function with_frame(text) {
+    if (frames[source] != "" && text ~ /^ *[A-Za-z._]+(:|$)/) { text = substr(text, 1, 190) " in " frames[source]; frames[source] = "" }
+    return text
+}
+# Signs of a further visit within one second: a traceback or statement of its own, a connection, or another port.
+function count_visit(text, is_error,    second) {
+    second = int(moment)
+    if (text ~ /^ *(During handling of|The above exception)/) visits[service, second]--
+    else if (text ~ /^ *Traceback |STATEMENT: /) visits[service, second]++
+    else if (names_client && !is_error) { if (++client_lines[kind, second] > visits[service, second]) visits[service, second]++ }
+    else if (names_client && has(text, "[.][0-9]+(:| port )[0-9]+") && !has_port[kind, second, found]++) visits[kind, second]++
+}
+function see_words(text,    shape, work, is_error) {
     if (text ~ /^ *[{]|msg=/ && (shape = field(" " text, "msg|message|event")) != "")
         text = field(" " text, "level|severity|lvl") " " shape " " field(text, "err|error")
-    # The last file of a traceback may lead to the package.
-    if (sub(/^ *File "/, "", text)) { sub(/".*/, "", text); frames[source] = text ~ /^\// ? text : ""; return }
-    shape = text = substr(text, 1, 500); gsub(/[1-9][0-9A-Fa-f]*/, "1", shape)
-    if (!(shape in tone_by)) classify(text, shape)
+    if (is_frame(text)) return
+    text = substr(text, 1, 500); shape = shape_of(text); is_error = tone_by[shape] == "bad" || has_reason[shape]
     kind = key("error_line", kind_by[shape]); user = user_by[shape]; work = work_by[shape]
+    if (is_error && is_stray_line(text)) { note_error(text, 1); return }
+    if (tells_restart[shape]) note_restart(service, 5)
+    if (period == "since") count_visit(text, is_error)
+    if (lacks_times) is_undated[kind] = 1
+    if (text ~ /^ *(During handling of|The above exception|raise [A-Za-z._]+\(|at [^ ]+ ?\()/) return
+    if (is_error) note_error(text = with_frame(text), 0)
     if (may_crash[shape] && see_crash(text)) return
     if (text ~ /exited: .*not expected|respawning /) { crash(text, 0); return }
     if (tone_by[shape] == "good") {
@@ -144,11 +183,9 @@ function see_words(text,    shape, work) {
         if (work == "logins") { note_login(user); note_login(client) }
         # A name server may log a query before it knows the result. The names that were asked are private.
         if (work == "queries") asked[source, client, int(moment)] = text ~ / query: / ? successes : 0
-        else { kind = key("work", kind_by[shape]); succeed(kind); examples[kind] = text; work_source[kind] = source }
         if (period == "before") { known[source, client] = known_user[source, user] = 1; if (user != "") names_users[source] = 1; if (client != "") names_clients[source] = 1 }
     } else if (tone_by[shape] == "bad") {
         if (work == "queries") success_id[asked[source, client, int(moment)]] = ""
-        if (frames[source] != "" && text ~ /^ *[A-Za-z._]+(:|$)/) { text = substr(text, 1, 190) " in " frames[source]; frames[source] = "" }
         fail(kind, "line", text, 0); examples[kind] = text; errors[kind, period]++; work_of[kind] = work
         # One refusal may take several lines.
         if (!((source, work, int(moment)) in refusal)) refusal[source, work, int(moment)] = kind
@@ -164,11 +201,11 @@ function see(time, text) {
         if (owner == "") return
     }
     if (index(owner, "@")) sub(/@[0-9]+-[0-9a-f]*[.:].*/, "@.service", owner)
+    if (owner ~ /^(postfix|exim)/) see_delivery(time, text)
     if (!begin_event(time)) return
-    if (text ~ /^\([^ ]+\) (CMD|error|info) \(/) { see_cron(text); return }
     if (!(owner in is_ignored)) is_ignored[owner] = owner ~ /\.scope$|^(systemd|user@|nanny-|qemu-g|fail2ban|crowdsec|CRON|su(do)?$)/
     if (is_ignored[owner] || index(text, "nanny-ops") || index(text, "nanny_ops")) return
     lines[source, period]++; is_read[source] = 1
     find_client(text, time)
-    if (is_request(text)) see_request(text); else see_words(text)
+    if (is_request(text)) { note_use(service, status < 400); see_request(text) } else { note_use(service, 0); see_words(text) }
 }

@@ -2,11 +2,11 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import cast, get_args
 
 from nanny_ops.machine.procedure.health import shell
-from nanny_ops.machine.procedure.health.logs.counts import Counts, Events, Signal
+from nanny_ops.machine.procedure.health.logs.counts import Counts, Course, Events, Signal
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.logic.package_list import plain
@@ -16,6 +16,10 @@ from nanny_ops.protocol.text.redaction import masked_text
 HISTORY = 15 * 86400
 #: Characters of each list among the arguments, and spans of time; a VM's guest agent takes 64 KiB after encoding.
 MAX_LIST, MAX_SPANS = 700, 30
+#: Unwatched jobs that are named.
+MAX_NAMED = 5
+_SIGNALS = set(get_args(Signal)) - {"work"}
+_USES = re.compile(r"([0-9]{1,10}):([0-9]{1,10})")
 _COUNTS = re.compile(r"[0-9]{1,10}( [0-9]{1,10}){9}")
 _UNREAD = {
     "failed": "A log could not be read: {}.",
@@ -40,6 +44,8 @@ class Reading:
     time: int = 0
     #: A sentence for the admin's own jobs whose outcome no log shows.
     unwatched: list[str] = field(default_factory=list)
+    #: By the key of the events that have failures since the patch.
+    courses: dict[tuple[str, str, str], Course] = field(default_factory=dict)
 
 
 def query(
@@ -77,13 +83,18 @@ def read(answer: QueryResult) -> Reading:
         return Reading(unread=[f"Its logs could not be read. {_why_unread(answer)}"])
     before, since, unread, time = [], [], [], 0
     partial: set[str] = set()
+    courses: dict[tuple[str, str, str], Course] = {}
     lines: dict[tuple[str, str], tuple[int, int]] = {}
     for row in rows:
         match [plain(text)[:512] for text in row.split("\t")]:
-            case ["tally", signal, owner, log, subject, old, new, quote] if signal in get_args(Signal):
+            case ["tally", signal, owner, log, subject, old, new, quote] if signal in _SIGNALS:
                 names = cast("Signal", signal), owner, log, subject
                 before.append(Events(*names, _counts(old)))
                 since.append(Events(*names, _counts(new), masked_text(quote).strip()))
+            case ["course", result, flags, occasions, later, earlier] if since:
+                courses[since[-1].key] = _course(result, flags, occasions, later, earlier)
+            case ["error", line] if since and (course := courses.get(since[-1].key)):
+                courses[since[-1].key] = replace(course, errors=(*course.errors[:5], masked_text(line).strip()))
             case ["unread", reason, name] if reason in _UNREAD:
                 unread.append(_UNREAD[reason].format(name))
             case ["partial", name]:
@@ -93,7 +104,32 @@ def read(answer: QueryResult) -> Reading:
             case ["now", seconds]:
                 time = number(seconds)
     sampled = {log or owner: counts for (owner, log), counts in lines.items() if (log or owner) in partial}
-    return Reading(_happened(before), _happened(since), list(dict.fromkeys(unread)), sampled, time)
+    unread = list(dict.fromkeys(unread))
+    return Reading(_happened(before), _happened(since), unread, sampled, time, _unwatched(rows), courses)
+
+
+def _course(result: str, flags: str, occasions: str, later: str, earlier: str) -> Course:
+    return Course(
+        status=number(result),
+        result="" if number(result) else result,
+        is_group="group" in flags,
+        is_visited="visited" in flags,
+        occasions=number(occasions),
+        earlier_uses=tuple(sorted((int(time), int(uses)) for time, uses in _USES.findall(earlier))),
+        later_uses=number(later),
+    )
+
+
+def _unwatched(rows: Sequence[str]) -> list[str]:
+    found = (row.partition("\t")[2][:120] for row in rows if row.startswith("unwatched\t"))
+    jobs = sorted({masked_text(plain(name)) or "a command" for name in found})
+    if not jobs:
+        return []
+    names = ", ".join(jobs[:MAX_NAMED])
+    if len(jobs) > MAX_NAMED:
+        names += f" and {len(jobs) - MAX_NAMED} more"
+    advice = 'On Debian and Ubuntu, set EXTRA_OPTS="-L 5" in /etc/default/cron and restart cron.'
+    return [f"These cron jobs are not watched, since no log or local mail shows their outcome: {names}. {advice}"]
 
 
 def _counts(text: str) -> Counts:

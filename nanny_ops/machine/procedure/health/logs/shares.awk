@@ -19,7 +19,10 @@ function owner_of(path,    i, stem, at, best, name) {
     }
     return name
 }
-function is_syslog(path) { return path ~ /\/var\/log\/(syslog|messages|secure|maillog|cron|(auth|mail|daemon|cron|kern|user)\.[a-z]+)$/ || owner_of(path) ~ /syslog/ }
+function is_syslog(path) {
+    if (owner_of(path) ~ /^container:/) return 0
+    return path ~ /\/var\/log\/(syslog|messages|secure|maillog|cron|(auth|mail|daemon|cron|kern|user)\.[a-z]+)$/ || owner_of(path) ~ /syslog/
+}
 # Of a large file: its end, and up to six pieces at growing distances from it, which reach both the last hours and the days before.
 # BusyBox may be built without powers, so the factor is found by trying.
 function pieces(blocks, share,    last, size, step, distance, i, at, free, text) {
@@ -54,6 +57,8 @@ END {
     }
     for (n = 1; n <= files; n++) {
         name = substr(names[n], length(root) + 1); share = level * weights[n]; owner = owner_of(names[n]); path = paths[n]
+        # These names outlast the container.
+        if (owner ~ /^container:/) { if (name ~ /-json\.log$/) name = owner; else sub(/^\/proc\/[0-9]+\/root/, owner ":", name) }
         form = is_syslog(names[n]) ? "syslog" : "file"
         old = path in old_size && old_size[path] <= sizes[n] ? old_size[path] : "-"
         is_large = wanted[n] > share

@@ -82,7 +82,7 @@ read_files() {
         awk -v budget=$BLOCKS -v root="$root" -v syslog=$syslog "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
         if [ "$form" = left ]; then say unread many ''; continue; fi
         say "$form" "$owner" "$name" "$written" "$old"
-        [ "$is_partial" = 0 ] || case $owner in container:*) say partial "$owner" ;; *) say partial "$name" ;; esac
+        [ "$is_partial" = 0 ] || say partial "$name"
         for piece in $pieces; do
             say piece $((${piece%:*} * 4096))
             read_piece "$file" "${piece%:*}" "${piece#*:}" || say unread failed "${file#"$root"}"
@@ -102,6 +102,7 @@ all_logs() {
     processes=$(service_processes | sort -n | awk '++count[$2] <= 4')
     echo "$processes" | while read -r pid name; do say program "${name%%[@.]*}" "$name"; done
     echo "$processes" | while read -r pid name; do read -r program <"$root/proc/$pid/comm" && say program "$program" "$name"; done
+    read_crontabs
     system_log
     open=$(echo "$processes" | open_logs; container_outputs) || say unread failed Docker
     read_files
@@ -110,9 +111,10 @@ all_logs() {
         say partial "$name"
         timeout 5 docker logs -t --tail 500 "${name#*:}" 2>&1 || say unread failed "$name"
     done
+    read_mailboxes
     say end
 }
 is_node=0
 [ ! -d "$root/etc/pve" ] || is_node=1
 all_logs | tr -d '\0' | awk -v mark="$mark" -v oldest="$oldest" -v began="$began" -v since="$since" -v own="$own" -v now="$now" \
-    -v zone="$(date +%z)" -v is_node=$is_node "$(printf '%s\n' "$vocabulary" "$stamps" "$entries" "$events" "$tallies")"
+    -v zone="$(date +%z)" -v is_node=$is_node "$(printf '%s\n' "$vocabulary" "$stamps" "$entries" "$events" "$cron" "$course" "$tallies")"

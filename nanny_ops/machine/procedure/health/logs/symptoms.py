@@ -4,13 +4,16 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Literal, cast
 
 from nanny_ops.diagnosis import comparison
-from nanny_ops.machine.procedure.health.logs.counts import Counts, Events, Signal
+from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.machine.procedure.health.logs import onset
+from nanny_ops.machine.procedure.health.logs.counts import Counts, Course, Events, Signal
 from nanny_ops.machine.procedure.health.logs.reading import Reading
 from nanny_ops.protocol.text.plural import counted
 
+Ability = Literal["job", "process", "request", "error_line"]
 #: ``unused`` neither begins nor ends a symptom: there are too few events to tell.
 State = Literal["fails", "works", "unused"]
 #: Seconds after which a crash or an error line has ended, since no success can show that. They span two daily checks.
@@ -19,8 +22,10 @@ QUIET = 48 * 3600
 LONG_RECOVERY = 15
 #: Failing requests, and kinds of error lines, that are told of one service.
 MAX_OF_SERVICE = 3
-#: Seconds between a failure and an error line that may explain it: of the same service, and of another.
-NEARBY, AT_ONCE = 120, 2
+#: Error lines that are told of one symptom.
+MAX_ERRORS = 3
+#: Occasions from which on an error line repeats.
+REPEATED = 3
 #: Runs before the patch above which the next run of a job comes soon enough to wait for it.
 FREQUENT = 100
 #: Seconds that one burst of restarts may take.
@@ -32,7 +37,7 @@ _PATH = re.compile(r"(?<![\w/])/(?:usr|opt|lib|bin|sbin|etc|srv|root|home|var/ww
 class Symptom:
     """The state of one subject; ability, subject and owner identify it."""
 
-    ability: Literal["job", "process", "request", "error_line"]
+    ability: Ability
     subject: str
     owner: str
     state: State
@@ -62,21 +67,27 @@ def symptoms(
     ``stored_before`` is from an earlier reading, since logs are rotated and a journal may not outlast a reboot.
     ``later_patches`` are the times of further patches; a first use that fails after one of them is judged as such.
     """
-    by_size = sorted([*stored_before, *reading.before], key=lambda one: one.counts.good + one.counts.bad)
+    stored = list(stored_before)
+    by_size = sorted([*stored, *reading.before], key=lambda one: one.counts.good + one.counts.bad)
     history = {one.key: one.counts for one in by_size}
-    new_errors = [one for one in reading.since if one.signal == "error_line" and one.key not in history]
+    # The earlier days of a recreated container were not left out of a sample: they are stored.
+    known = {one.log or one.owner for one in stored}
+    sampled = {name: lines for name, lines in reading.sampled.items() if lines[0] or name not in known}
+    reading = replace(reading, sampled=sampled)
     pairs = [_around_its_patch(history.get(one.key, Counts()), one, later_patches) for one in reading.since]
-    pairs.sort(key=lambda pair: (_is_broad(pair[1]), -pair[1].counts.bad))
+    pairs.sort(key=lambda pair: (_course(pair[1], reading).is_group, -pair[1].counts.bad))
     judged = [(_state(before, events, reading), before, events) for before, events in pairs]
     judged.sort(key=lambda one: one[0] != "fails")
     found: dict[tuple[str, str, str], Symptom] = {}
     told = Counter[tuple[str, str]]()
     for state, before, events in judged:
-        symptom = _symptom(before, events, state, new_errors)
+        course = _course(events, reading)
+        symptom = _symptom(before, events, course, state, later_patches)
         if state == "fails" and symptom.ability in ("request", "error_line"):
             service = symptom.ability, events.owner or events.log
             told[service] += 1
-            if told[service] > (1 if _is_broad(events) else MAX_OF_SERVICE):
+            # A group may only repeat the failures of one of its routes.
+            if told[service] > (1 if course.is_group else MAX_OF_SERVICE):
                 symptom = replace(symptom, state="unused")
         found.setdefault((symptom.ability, symptom.subject, symptom.owner), symptom)
     return list(found.values())
@@ -93,9 +104,8 @@ def _around_its_patch(before: Counts, events: Events, patches: Sequence[int]) ->
     return earlier, replace(events, counts=replace(later, certain=min(counts.certain, counts.streak)))
 
 
-def _is_broad(events: Events) -> bool:
-    """Return whether a subject may only repeat the failures of a more exact one."""
-    return events.signal == "work" or events.subject.endswith("/...")
+def _course(events: Events, reading: Reading) -> Course:
+    return reading.courses.get(events.key, Course(occasions=events.counts.bad))
 
 
 def _state(before: Counts, events: Events, reading: Reading) -> State:
@@ -130,7 +140,9 @@ def _is_doubtful(events: Events, reading: Reading) -> bool:
     """Return whether failures have a likelier cause than the patch, whatever the days before show."""
     counts = events.counts
     if events.signal == "request":
-        return counts.good > 0 and events.quote.endswith((" 404", " 410"))  # the page was deleted later
+        return counts.good > 0 and _course(events, reading).status in (404, 410)  # the page was deleted later
+    if events.signal == "error_line" and not _repeats(events, reading):
+        return True
     if events.signal == "process" and not counts.certain and (counts.bad == 1 or _was_brief(events, reading)):
         return True
     if events.signal in ("process", "error_line") and (sample := reading.sampled.get(events.log or events.owner)):
@@ -140,6 +152,15 @@ def _is_doubtful(events: Events, reading: Reading) -> bool:
     return False
 
 
+def _repeats(errors: Events, reading: Reading) -> bool:
+    """Return whether an error line has come on several occasions; the retries of one outage are one."""
+    course = _course(errors, reading)
+    is_burst = errors.counts.last_bad - errors.counts.first_bad < BURST
+    if is_burst and not course.is_visited and decisive_line.blames_another(errors.quote):
+        return False
+    return course.occasions >= REPEATED
+
+
 def _was_brief(exits: Events, reading: Reading) -> bool:
     """Return whether a service has ended only in one burst and served much later, as when its database restarts."""
     counts = exits.counts
@@ -147,59 +168,60 @@ def _was_brief(exits: Events, reading: Reading) -> bool:
     return counts.last_bad - counts.first_bad < BURST and max(successes, default=0) > counts.last_bad + BURST
 
 
-def _symptom(before: Counts, events: Events, state: State, new_errors: Sequence[Events]) -> Symptom:
-    counts = events.counts
-    lines = _explanations(events, new_errors) if state == "fails" else []
-    # A status or an exit code says less than the program's own words.
-    is_bare = events.signal == "job" or "/" in events.subject or "process exited" in events.quote
-    text, before_text = _sentences(before, events)
+def _symptom(before: Counts, events: Events, course: Course, state: State, later_patches: Sequence[int]) -> Symptom:
+    errors = _errors(events, course)
+    text, before_text = _sentences(before, events, course)
     return Symptom(
-        ability="request" if events.signal == "work" else events.signal,
+        ability=cast("Ability", events.signal),
         subject=events.subject,
         owner=events.owner,
         state=state,
-        since=counts.streak_began if 2 * counts.streak > counts.bad else counts.first_bad,
+        since=onset.began_at(events),
         text=text,
         before_text=before_text,
-        quote=lines[0] if lines and is_bare else events.quote,
-        paths=tuple(dict.fromkeys(_PATH.findall(" ".join(lines))))[:10],
+        quote=_quote(events, course, errors),
+        paths=tuple(dict.fromkeys(_PATH.findall(" ".join(errors))))[:10],
         counts_before=before,
-        counts_since=counts,
-        status=int(events.quote[-3:]) if events.signal == "request" and events.quote[-3:].isdigit() else 0,
-        worked_at=counts.last_good if counts.good and not counts.between else before.last_good,
-        errors=tuple(lines[:3]),
+        counts_since=events.counts,
+        status=course.status,
+        worked_at=onset.worked_at(before, events, course, later_patches),
+        errors=errors,
     )
 
 
-def _explanations(events: Events, new_errors: Sequence[Events]) -> list[str]:
-    """Return the new error lines around the last failure, the likeliest first."""
-    counts = events.counts
-    own = [one for one in new_errors if one.owner and one.owner == events.owner]
-    near = [one for one in own if one.counts.first_bad - NEARBY <= counts.last_bad <= one.counts.last_bad + NEARBY]
-    if not near and "/" in events.subject:  # the application behind a proxy, or the log of a cron job
-        near = [one for one in new_errors if abs(one.counts.last_bad - counts.last_bad) <= AT_ONCE]
-        near = [one for one in near if events.signal == "request" or not one.owner]
-        if len({one.owner or one.log for one in near}) > 1:
-            return []
-    near.sort(key=lambda one: (-min(one.counts.bad, counts.bad), -len(one.quote)))
-    return [one.quote for one in near if one.quote]
+def _errors(events: Events, course: Course) -> tuple[str, ...]:
+    """Return the error lines of the failures. A proxy's word that its server is away says least."""
+    lines = sorted(course.errors, key=lambda line: -decisive_line.gravity(line))
+    if course.status in (502, 503, 504):
+        lines.sort(key=decisive_line.blames_another)
+    is_told_in_words = not (course.status or course.result or events.signal == "job")
+    if is_told_in_words:
+        lines.insert(0, events.quote)
+    return tuple(dict.fromkeys(filter(None, lines)))[:MAX_ERRORS]
 
 
-def _sentences(before: Counts, events: Events) -> tuple[str, str]:
+def _quote(events: Events, course: Course, errors: Sequence[str]) -> str:
+    """Return the program's own words if there are any, with systemd's result unless that is a plain exit."""
+    quote = errors[0] if errors else events.quote
+    if course.result in ("", "exit-code"):
+        return quote
+    return f"{quote} ({course.result})"
+
+
+def _sentences(before: Counts, events: Events, course: Course) -> tuple[str, str]:
     counts, subject = events.counts, events.subject
     service = events.owner or f"the program behind {events.log}"
     times, total = "once" if counts.bad == 1 else counted(counts.bad, "time"), counts.good + counts.bad
     share = f"{counts.bad} of {total}"
-    status = f", last with status {events.quote[-3:]}" if "/" in subject else ""
+    status = f", typically with status {course.status}" if course.status else ""
     job = f"The job {subject}"
-    if subject.startswith("cron:"):
+    if not events.owner:
         job = f"The cron job{subject.removeprefix('cron:')}"
     failed = "has failed" if counts.certain else "has printed output, as a failing job does,"
     texts: dict[Signal, str] = {
         "job": f"{job} {failed} in {_share(counts.bad, total, 'run')} since the patch.",
         "process": f"A process of {service} has crashed {times}.",
         "request": f"{share} {'requests ' if status else ''}{subject} at {service} have failed{status}.",
-        "work": f'The log of {service} has {counted(counts.bad, "new error")} in place of "{subject}".',
         "error_line": f"The log of {service} has a new kind of error, {times}.",
     }
     if events.signal in ("process", "error_line"):

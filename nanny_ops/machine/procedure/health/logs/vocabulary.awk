@@ -36,7 +36,10 @@ function is_request(text,    word, head) {
     path = field(head text, "uri|url|path|request_uri|RequestPath")
     status = field(head text, "status|status_code|statusCode|DownstreamStatus|code") + 0
     if (path == "") {
-        if (!has(text, "[ '\"](https?:)?/[^ '\"]*|^ [^ ]+:443") || RSTART > 30) return 0
+        if (!has(text, "[ '\"](https?:)?/[^ '\"]*|^ [^ ]+:443")) return 0
+        # A scheme and a host of any length may come first, as in the log of Nginx Proxy Manager.
+        if (text ~ /^ https? [^ ]+ "\// && head ~ / [1-5][0-9][0-9] - [A-Z]+$/) status = substr(head, length(head) - length(method) - 5, 3) + 0
+        if (RSTART > 30 && split(substr(text, 1, RSTART - 1), word, " ") > 2) return 0
         path = substr(found, 2); text = substr(text, RSTART + RLENGTH)
     }
     gsub(/\\/, "", path); sub(/^(https?:\/\/)?[^\/]*\/?/, "/", path)
@@ -80,17 +83,39 @@ function tone_of(text,    word, n, seen) {
     return seen != "" && text !~ /deprecat/ ? "warning" : "plain"
 }
 
-# Return a line without addresses, names of clients, query strings and whatever looks like a secret.
-function masked(text,    word, result) {
-    gsub(/[^ -~]/, " ", text); gsub(/\?[^ "']+/, "", text); gsub(/:\/\/[^ "']+/, "://*", text)
-    sub(/, (referr?er|request): .*/, "", text)
-    if (match(tolower(text), /(pass|pwd|secret|token|key|cookie|authorization|credential)[a-z_]*(["']? ?[=:]| ["'])|(bearer|basic|identified by|-password|-token) /))
-        text = substr(text, 1, RSTART + RLENGTH - 1) "*"
-    gsub(/[A-Za-z0-9.-]+\[[0-9a-f]*[.:][0-9a-f.:]+\]|[^ <(=]+@[^ >),]+/, "*", text)
-    gsub(/[0-9]+\.[0-9]+\.[0-9]+\.[0-9]+/, "*", text)
-    gsub(/(rhost|helo|client|session|r?user|username)=[^ ,]+/, "*", text); gsub(/from [A-Za-z0-9-]+\.[A-Za-z0-9.-]+/, "from *", text)
+# Return a line up to the name of a secret. Of the rest, only a reason in the system's own words remains.
+function without_secret(text,    head, name) {
+    while (match(tolower(text), /(pass|pwd|secret|token|key|cookie|authorization|credential)[a-z_]*(["']? ?[=:]| ["'])|(bearer|basic|identified by|-password|-token) /)) {
+        head = head substr(text, 1, RSTART + RLENGTH - 1); text = substr(text, RSTART + RLENGTH)
+        name = head; sub(/.* /, "", name)
+        if (name ~ /(Error|Exception):$/ || (name ~ /(^|["'(])\/[A-Za-z0-9._\/-]+["']?:$/ && text ~ /^ /)) continue
+        if (text ~ /^[ "']*\/(etc|usr|var|opt|srv|run|root|home)\//) continue
+        if (!match(tolower(text), /no such file or directory|permission denied|connection refused|timed out|no space left on device|no route to host/)) return head "*"
+        return head "* " substr(text, RSTART, RLENGTH)
+    }
+    return head text
+}
+# Return a line with a star for each match of a pattern, or with the part of the match that is to be kept.
+function starred(text, pattern, kept_part, star,    head, part) {
+    while (match(text, pattern)) {
+        head = head substr(text, 1, RSTART - 1); part = substr(text, RSTART, RLENGTH); text = substr(text, RSTART + RLENGTH)
+        head = head "" (match(part, kept_part) ? substr(part, RSTART, RLENGTH) : star)
+    }
+    return head text
+}
+# Return a line without names of clients, query strings, whatever looks like a secret, and addresses beside loopback.
+function masked(text,    word, result, upstream) {
+    gsub(/[^ -~]/, " ", text); gsub(/\?[^ "']+/, "", text); gsub(/file:\/\//, "", text)
+    text = starred(text, "://[^ \"']+", "^://((127[.][0-9.]+|localhost|.::1.)(:[0-9]+)?(/|$)|unix:[^:]+)", "://*")
+    if (match(text, /, upstream: "[^"]*"/)) upstream = substr(text, RSTART, RLENGTH)
+    if (sub(/, (referr?er|request): .*/, "", text)) text = text upstream
+    text = starred(without_secret(text), "[^ <(=]+@[^ >),]+", "^[\"']?/[^@]*/@[^@]*$", "*")
+    text = starred(text, "[A-Za-z0-9.-]+\\[[0-9a-f]*[.:][0-9a-f.:]+\\]", "\\[(127[.][0-9.]+|::1)\\]", "*")
+    text = starred(text, "[0-9]+[.][0-9]+[.][0-9]+[.][0-9]+", "^127[.].*", "*")
+    gsub(/(rhost|helo|client|session|r?user|username)=[^ ,]+/, "*", text); text = starred(text, "from [A-Za-z0-9-]+[.][A-Za-z0-9.-]+", "^from 127[.0-9]+$", "from *")
     while (match(text, /[A-Za-z0-9+:]+/)) {
         result = result substr(text, 1, RSTART - 1); word = substr(text, RSTART, RLENGTH); text = substr(text, RSTART + RLENGTH)
+        if (word ~ /^::1(:[0-9]+)?:?$/) { result = result word; continue }
         if (word ~ /(^|:)[0-9a-fA-F]*::[0-9a-fA-F:]*$|:.*:.*:.*:.*:/ || (length(word) > 11 && word ~ /[0-9][A-Za-z]+[0-9]/) || length(word) > 31) word = "*"
         result = result word
     }

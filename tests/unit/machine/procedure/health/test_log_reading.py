@@ -1,18 +1,14 @@
 """The real reader counts the recorded logs of Debian's servers, and synthetic logs in further forms."""
 
-import gzip
 import json
-import os
 import shutil
-from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from nanny_ops.machine.procedure.health.logs import reading, symptoms
 from nanny_ops.machine.procedure.target_query import QueryResult
-from tests.support.recorded_logs import answer, unpack
+from tests.support.recorded_logs import ACCESS, answer, lines, look, unpack, write
 from tests.support.shells import SHELLS
 
 pytestmark = pytest.mark.process
@@ -28,9 +24,6 @@ FAILURES = {
     ("export", "export.service"),
     ("", "cron: /usr/local/bin/backup"),
 }
-#: The first minutes of a year, so the lines before it are of another.
-PATCH = int(datetime(2027, 1, 1, 0, 2, tzinfo=UTC).timestamp())
-ACCESS = '192.0.2.7 - - [%d/%b/%Y:%T +0000] "GET /items/%M HTTP/1.1" STATUS 512 "-" "curl/8"'
 
 
 def subjects(result: QueryResult, state: str = "fails") -> set[tuple[str, str]]:
@@ -74,25 +67,6 @@ def test_syslog_and_compressed_copies_replace_a_lost_journal(tmp_path: Path) -> 
     assert subjects(answer(tmp_path, at["bad_patch"], at["broken"], at["downgrade"])) == FAILURES | CRASHES
 
 
-def write(file: Path, text: str, written: float = PATCH + 300) -> None:
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_bytes(gzip.compress(text.encode()) if file.suffix == ".gz" else text.encode())
-    os.utime(file, (written, written))
-
-
-def lines(old: str, new: str = "", seconds: range = range(-300, 301, 60)) -> str:
-    """Return a log that changes at the patch; STATUS turns from 200 to 500."""
-    text = []
-    for second in seconds:
-        line = old.replace("STATUS", "200") if second < 0 else (new or old).replace("STATUS", "500")
-        text.append(datetime.fromtimestamp(PATCH + second, UTC).strftime(line.replace("%s", str(PATCH + second))))
-    return "\n".join(text) + "\n"
-
-
-def look(root: Path, shell: list[str] = SHELLS[1], **options: Any) -> QueryResult:
-    return answer(root, PATCH, PATCH, PATCH + 400, shell, **options)
-
-
 @each_shell
 def test_usual_forms_of_times_and_requests_are_read(tmp_path: Path, shell: list[str]) -> None:
     forms = {
@@ -106,6 +80,7 @@ def test_usual_forms_of_times_and_requests_are_read(tmp_path: Path, shell: list[
         "traefik": '{"DownstreamStatus":STATUS,"RequestMethod":"GET","RequestPath":"PATH","time":"%FT%TZ"}',
         "logfmt": "t=%FT%T+00:00 level=info method=GET path=PATH status=STATUS",
         "american": "%m/%d/%Y, %I:%M:%S %p GET PATH STATUS 3 ms",
+        "npm": '[%d/%b/%Y:%T +0000] - - STATUS - GET https homeassistant.example.test "PATH" [Length 5] "App 301 x"',
         "german": "%d.%m.%Y %T STATUS GET PATH",
         "yearless": "%b %e %T GET PATH STATUS",
     }
@@ -117,10 +92,7 @@ def test_usual_forms_of_times_and_requests_are_read(tmp_path: Path, shell: list[
 @pytest.mark.parametrize(
     ("old", "new", "failing"),
     [
-        ("%F %T reading %M stored", "%F %T ERROR bad checksum", {"reading stored"}),
-        ("%F %T reading %M stored", "%F %T ERROR no cache\n%F %T reading %M stored", set()),
-        ("%F %T reading %M stored", "%F %T ERROR no cache\n%F %T saved one value", set()),
-        ("%F %T startup complete", "%F %T ERROR no cache", set()),
+        ("%F %T reading %M stored", "%F %T ERROR bad checksum", set()),
         (ACCESS, ACCESS.replace("curl/8", "nanny-ops-health-check"), set()),
         (ACCESS, ACCESS.replace("STATUS", "404"), set()),
         (ACCESS, ACCESS.replace(".7", ".9").replace("%M ", "%M?id=' "), set()),
