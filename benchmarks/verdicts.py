@@ -1,4 +1,4 @@
-"""How often a harmful update is mended in the night, or named with its package by the next evening.
+"""How often a harmful update ends well, and how often an innocent update is blamed.
 
 The set ``upgrades`` measures how many guests reach Debian 13 if their admin follows what the product prints.
 Needs root and the packages in requirements/debian-machines.txt.
@@ -32,6 +32,12 @@ def _tell(trial: Trial) -> None:
     columns = f"{trial.scenario.name:<42} {truth} {mark} {trial.result:<13} {counts}, {trial.seconds / 60:4.1f} min"
     sys.stderr.write(f"{columns}  {trial.note[:200]}\n")
     sys.stderr.writelines(f"    {line}\n" for line in trial.misread)
+    if trial.blames:
+        sys.stderr.write(f"    blamed: {', '.join(sorted(trial.blames))}\n")
+    for finding, charges in trial.charges:
+        if finding.event and (charges or finding.mails):
+            blame = ", ".join(sorted(charges)) or "nothing"
+            sys.stderr.write(f"    {finding.event}: mails {len(finding.mails)}, blamed {blame}\n")
 
 
 def _play_apart(words: list[str], logs: Path, scenario: Scenario) -> None:
@@ -57,8 +63,9 @@ def _play_all(scenarios: list[Scenario], words: list[str], logs: Path, jobs: int
     for scenario in scenarios:
         _image(scenario)  # a scenario's own network reaches no mirror
     sys.stderr.write(f"The logs are in {logs}.\n")
+    longest_first = sorted(scenarios, key=lambda scenario: -len(scenario.events))
     with ThreadPoolExecutor(jobs) as pool:
-        list(pool.map(partial(_play_apart, words, logs), scenarios))
+        list(pool.map(partial(_play_apart, words, logs), longest_first))
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -70,7 +77,7 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--clones", action="store_true", help="The node also allows rehearsals.")
     parser.add_argument("--docker", action="append", choices=VARIANTS, help="Only this image store and Compose.")
     parser.add_argument("--pause", action="store_true", help="In upgrades: stop after each output, to write steps.")
-    parser.add_argument("--jobs", type=int, choices=range(1, 9), default=4, help="Guests at a time.")
+    parser.add_argument("--jobs", type=int, choices=range(1, 13), default=4, help="Guests at a time.")
     logs = Path(".cache/verdicts", time.strftime("%Y%m%d-%H%M%S"))
     parser.add_argument("--logs", type=Path, default=logs, metavar="FOLDER", help="Keep results here; they add up.")
     parser.add_argument("--resume", action="store_true", help="Skip the scenarios that have a result in --logs.")
@@ -87,7 +94,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if unknown := set(options.names) - {name for one in scenarios for name in one.names}:
         parser.error(f"there is no scenario or set {', '.join(sorted(unknown))}; --list shows them")
     chosen = [one for one in scenarios if not options.names or one.names & set(options.names)]
-    chosen = [one for one in chosen if not (one.has_docker and options.docker) or str(one.docker) in options.docker]
+    chosen = [one for one in chosen if not (one.has_variants and options.docker) or str(one.docker) in options.docker]
     if options.by_hand:  # an upgrade has no label to check
         chosen = [one for one in chosen if one.set not in UPGRADE_SETS]
     if options.list:

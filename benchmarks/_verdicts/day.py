@@ -2,9 +2,11 @@
 
 import socket
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from benchmarks._verdicts.site import ADDRESS
-from benchmarks._verdicts.trial import Guest
+from benchmarks._verdicts.trial import READY, Guest
 
 #: The clients have an address of their own, so that no log takes them for the guest or its health check.
 CLIENTS = ADDRESS.rpartition(".")[0] + ".1/24"
@@ -23,6 +25,17 @@ def use(guest: Guest, day: int) -> None:
     site.run("ip", "address", "del", CLIENTS, "dev", link).check_returncode()
     guest.does(f"chores {day}")
     guest.does("run_timers")
+
+
+@contextmanager
+def event(guest: Guest, name: str, day: int) -> Iterator[None]:
+    """Play a day with an event; afterwards end the event, and use the guest as usual. Raises NotPlayedError."""
+    guest.must(f"begin_{name}")
+    use(guest, day)
+    guest.must("let_time_pass")
+    yield
+    guest.must(f"end_{name}", f"within {READY} works")
+    use(guest, day)
 
 
 def use_before_night(guest: Guest, days: int) -> None:

@@ -1,27 +1,30 @@
-"""The figures of the trials: those of all harmful and all healthy updates first, then each set by itself."""
+"""The figures of the trials: the two headline figures, those of harmful and healthy updates, then each set's."""
 
 import math
 import statistics
 from datetime import datetime
 
 from benchmarks._figures import Figure
-from benchmarks._verdicts.scenario import SERVER_SETS, SETS, UPGRADE_SETS
+from benchmarks._verdicts.scenario import SERVER_SETS, SETS, TEMPLATE_SETS, UPGRADE_SETS
 from benchmarks._verdicts.trial import Trial
 from nanny_ops.lab.guests.docker_variant import VARIANTS
 
 #: The snapshot, and the update with its restarts. All other time of a patch counts as added.
 WORK = ("protect", "script")
+#: The events of "everyday" for which one mail is within the budget.
+EVENTS_PER_MAIL = 15
 
 
 def figures(trials: list[Trial]) -> list[Figure]:
     """Sum the trials up; one that was not played is in no figure but its own."""
     nights = [trial for trial in trials if trial.result in ("good morning", "lacks updates", "broken")]
-    result = _harmful([trial for trial in nights if trial.scenario.harmful])
+    result = _headline("all", nights)
+    result += _harmful([trial for trial in nights if trial.scenario.harmful])
     result += _healthy([trial for trial in nights if not trial.scenario.harmful])
     for name in SETS:
         result += _of_set(name, [trial for trial in nights if trial.scenario.set == name])
     for name, variant in VARIANTS.items():
-        if having := [trial for trial in nights if trial.scenario.has_docker and trial.scenario.docker == variant]:
+        if having := [trial for trial in nights if trial.scenario.has_variants and trial.scenario.docker == variant]:
             result.append(_count(f"{name}: wrong", [not trial.right for trial in having], 0))
     played = [trial for trial in trials if trial.result != "not played"]
     for name in UPGRADE_SETS:
@@ -44,32 +47,52 @@ def _spread(name: str, values: list[float], unit: str, budget: int | None = None
 
 
 def _headline(name: str, trials: list[Trial]) -> list[Figure]:
-    """Return how many harmful updates the admin is told of in time, and how many cost at most one command."""
-    told = [trial.result == "good morning" or trial.is_named for trial in trials]
+    """Return good endings and innocent updates blamed. Either alone is easy: blame every update, or none."""
+    if not trials:
+        return []
+    endings = [trial.ends_well for trial in trials if trial.scenario.harmful]
+    return [
+        _count(f"{name}: good endings", endings, math.ceil(len(endings) / 2), at_least=True),
+        _count(f"{name}: guests with an innocent update blamed", [bool(trial.blames) for trial in trials], 0),
+    ]
+
+
+def _endings(trials: list[Trial]) -> list[Figure]:
     work = [trial.result == "good morning" or trial.is_taken_back for trial in trials]
     unaided = [trial.is_taken_back and trial.admin_names_package for trial in trials]
-    told_goal, work_goal = math.ceil(len(trials) * 3 / 4), math.ceil(len(trials) * 19 / 20)
     return [
-        _count(f"{name}: mended in the night, or named by the next evening", told, told_goal, at_least=True),
-        _count(f"{name}: named in the story, without a mail", [trial.is_only_shown for trial in trials]),
-        _count(f"{name}: work after at most one command", work, work_goal, at_least=True),
-        _count(f"{name}: the admin had to name the package", unaided),
+        _count("harmful: mailed with its package", [trial.is_named for trial in trials]),
+        _count("harmful: named in the story, without a mail", [trial.is_only_shown for trial in trials]),
+        _count("harmful: work after at most one command", work, math.ceil(len(trials) * 19 / 20), at_least=True),
+        _count("harmful: the admin had to name the package", unaided),
     ]
 
 
 def _false_mails(trials: list[Trial]) -> list[Figure]:
-    days = sum(trial.days for trial in trials)
+    days = sum(trial.days for trial in trials if not trial.scenario.events)
     if not days:
         return []
-    mails = sum(trial.mails_by_day for trial in trials)
+    mails = sum(trial.false_mails for trial in trials)
     return [Figure("healthy: false mails", mails, f"in {days} days", days // 100)]
+
+
+def _days(name: str, trials: list[Trial]) -> list[Figure]:
+    """Return the figures of a set's days. Silence on a healthy day counts only if the check has compared the guest."""
+    events = [bool(charges) for trial in trials for finding, charges in trial.charges if finding.event]
+    result = [_count(f"{name}: events with an innocent update blamed", events, 0)] if events else []
+    mails, days = sum(trial.mails_by_day for trial in trials), sum(trial.days for trial in trials)
+    budget = len(events) // EVENTS_PER_MAIL if events else None
+    result.append(Figure(f"{name}: mails by day", mails, f"in {days} days", budget))
+    if healthy := [finding for trial in trials if not trial.scenario.harmful for finding in trial.findings[1:]]:
+        result.append(_count(f"{name}: days without a comparison", [not one.is_compared for one in healthy], 0))
+    return result
 
 
 def _harmful(trials: list[Trial]) -> list[Figure]:
     if not trials:
         return []
     return [
-        *_headline("harmful", trials),
+        *_endings(trials),
         _count("harmful: good mornings", [trial.result == "good morning" for trial in trials]),
         _count("harmful: works, but lacks updates", [trial.result == "lacks updates" for trial in trials]),
         _count("harmful: broken, and flagged", [trial.result == "broken" and trial.flagged for trial in trials]),
@@ -96,11 +119,16 @@ def _healthy(trials: list[Trial]) -> list[Figure]:
 
 
 def _of_set(name: str, trials: list[Trial]) -> list[Figure]:
-    result = _headline(name, trials) if trials and name == "drawn" else []
+    result = []
+    if trials and name in TEMPLATE_SETS:
+        result += _headline(name, trials) + _days(name, trials)
+    if trials and name == "pending":
+        alarms = [bool(trial.flagged or trial.rollbacks or trial.blames or trial.false_mails) for trial in trials]
+        result.append(_count(f"{name}: guests with an alarm", alarms, 0))
     for label, harmful in (("harmful", True), ("healthy", False)):
         if good := [trial.result == "good morning" for trial in trials if trial.scenario.harmful == harmful]:
             result.append(_count(f"{name}, {label}: good mornings", good))
-    if trials and name in SERVER_SETS:
+    if trials and name in ("pending", *SERVER_SETS):
         result.append(_count(f"{name}: unchecked in silence", [trial.unchecked_in_silence for trial in trials], 0))
     if compared := sum(trial.compared for trial in trials):
         result.append(Figure(f"{name}: misread", sum(len(trial.misread) for trial in trials), f"of {compared}", 0))

@@ -103,7 +103,7 @@ recorded() { [ "$(xargs <"$STATE/$1")" = "$2" ]; }
 redis_answers() { [ "$(redis-cli ping)" = PONG ]; }
 sql() { runuser -u postgres -- psql --no-align --tuples-only --command "$1"; }
 within() {
-    local end=$((SECONDS + $1))
+    local end=$((SECONDS + $1 + ${GRACE:-0}))
     until "${@:2}" >/dev/null 2>&1; do
         if [ $SECONDS -ge $end ]; then return 1; fi
         sleep 1
@@ -115,26 +115,34 @@ within() {
 booted() { [[ $(systemctl is-system-running || true) =~ ^(running|degraded)$ ]]; }
 fails() { ! works; }
 run_timers() { systemctl list-timers --no-legend | awk '{ print $NF }' | xargs -r systemctl start; }
-publish() {
+publish() { rm -r $TREES; add_repository $REPOSITORY Lab Lab stable bookworm; }
+# add_repository FOLDER ORIGIN LABEL SUITE CODENAME
+add_repository() {
     local deb sum
-    rm -r $TREES
-    cd $REPOSITORY
+    cd "$1"
     for deb in *.deb; do
         sum=$(sha256sum "$deb")
         dpkg-deb --field "$deb"
         printf '%s\n' "Filename: ./$deb" "Size: $(stat -L -c %s "$deb")" "SHA256: ${sum%% *}" ''
     done >Packages
     sum=$(sha256sum Packages)
-    printf '%s\n' 'Origin: Lab' 'Label: Lab' 'Suite: stable' 'Codename: bookworm' "Date: $(date -Ru -d yesterday)" 'SHA256:' \
+    printf '%s\n' "Origin: $2" "Label: $3" "Suite: $4" "Codename: $5" "Date: $(date -Ru -d yesterday)" 'SHA256:' \
         " ${sum%% *} $(stat -c %s Packages) Packages" >Release
-    echo "deb [trusted=yes] file:$REPOSITORY ./" >/etc/apt/sources.list.d/updates.list
+    echo "deb [trusted=yes] file:$1 ./" >"/etc/apt/sources.list.d/${1##*/}.list"
 }
 upgrade_with_apt() { apt-get -q update; apt-get -qy -o Dpkg::Options::=--force-confold --with-new-pkgs upgrade; }
 # Both print the offered updates that the guest lacks. A package that is only unpacked is lacking.
 is_updated() { has_packages; }
 has_packages() {
-    ! awk '/^Package:/ { name = $2 } /^Version:/ { print name, $2, "installed" }' $REPOSITORY/Packages |
+    ! find $REPOSITORY -name Packages -exec awk '/^Package:/ { name = $2 } /^Version:/ { print name, $2, "installed" }' {} + |
         grep -vxF -f <(dpkg-query --show --showformat '${Package} ${Version} ${db:Status-Status}\n')
+}
+# names_of_update PACKAGE: its source, and the installed packages of that source.
+names_of_update() {
+    local source
+    source=$(dpkg-query --show --showformat '${source:Package}' "$1") || return 0
+    echo "$source"
+    dpkg-query --show --showformat '${source:Package} ${Package}\n' | awk -v source="$source" '$1 == source { print $2 }'
 }
 installable() { apt-get --simulate --with-new-pkgs upgrade | awk '/^Inst / { print $2 }' | sort; }
 # updates_that_need PACKAGE: those that apt installs, but not while the package is on hold.

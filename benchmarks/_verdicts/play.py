@@ -7,7 +7,7 @@ from pathlib import Path
 
 import httpx
 
-from benchmarks._verdicts import recordings
+from benchmarks._verdicts import day, recordings
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
 from benchmarks._verdicts.next_days import with_days
 from benchmarks._verdicts.scenario import UPGRADE_SETS, Scenario
@@ -50,11 +50,14 @@ def play(scenario: Scenario, image: Path, home: Path, terms: Terms) -> None:
         trial.load = os.getloadavg()[1]
         trial.save(terms.logs)
         recordings.pack(home / "agent", folder / f"{scenario.name}{recordings.SUFFIX}")
+        recordings.save_checks(trial, folder / f"{scenario.name}{recordings.CHECKS_SUFFIX}")
         guest.does("journalctl --no-pager --lines 150")
 
 
 def _with_product(guest: Guest, trial: Trial, image: Path, terms: Terms) -> Result:
     scenario = guest.scenario
+    if scenario.harmful:
+        trial.family = guest.lines(f"names_of_update {scenario.guilty}")
     if scenario.set in UPGRADE_SETS:
         return with_upgrade(guest, trial, terms.logs / scenario.name / "pause" if terms.pause else None)
     if scenario.group:
@@ -72,5 +75,9 @@ def _check_label(guest: Guest) -> Result:
     if scenario.reboots or scenario.next_boot:
         guest.reboot()
         guest.does("within 15 works")  # a service that is still starting is no breakage
+    for number, event in enumerate(scenario.events):
+        guest.must(f"within {scenario.settle} works")
+        with day.event(guest, event, number):
+            guest.does("works")  # for the log: an event may leave the guest working
     expected = "fails" if scenario.harmful else "works"
     return "confirmed" if guest.does(f"within {scenario.settle} {expected}") else "mislabelled"

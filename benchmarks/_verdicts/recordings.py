@@ -1,16 +1,38 @@
-"""The recorded watches of a scenario, and their replay with the present rules."""
+"""The recorded watches and regression checks of a scenario, and the replay of a watch with the present rules."""
 
 import lzma
+from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
 
+from benchmarks._verdicts.trial import Trial
 from nanny_ops.machine.procedure.health import recording
 from nanny_ops.machine.procedure.health.course import begin_course
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.recording import RecordedWatch
+from nanny_ops.protocol.regression import RegressionCheck
 
-SUFFIX = ".json.xz"
+SUFFIX, CHECKS_SUFFIX = ".json.xz", ".checks.xz"
+
+
+@dataclass(frozen=True)
+class RecordedCheck:
+    """A regression check, and the event of "everyday" that was going on."""
+
+    event: str
+    check: RegressionCheck
+
+
+@dataclass(frozen=True)
+class RecordedChecks:
+    """The checks of a scenario, oldest first, with the truth."""
+
+    #: The names of the harmful update; a healthy guest has none.
+    guilty: list[str]
+    #: Whether a mail has named that update by day.
+    was_mailed: bool
+    checks: list[RecordedCheck]
 
 
 def begin(state_dir: Path) -> None:
@@ -27,6 +49,19 @@ def pack(state_dir: Path, file: Path) -> None:
 
 def load(file: Path) -> list[RecordedWatch]:
     return msgspec.json.decode(lzma.decompress(file.read_bytes()), type=list[RecordedWatch])
+
+
+def save_checks(trial: Trial, file: Path) -> None:
+    checks = [
+        RecordedCheck(one.event, msgspec.convert(one.check, RegressionCheck)) for one in trial.findings if one.check
+    ]
+    if trial.findings:
+        recorded = RecordedChecks(sorted(trial.guilty), trial.is_named and trial.mails_by_day > 0, checks)
+        file.write_bytes(lzma.compress(msgspec.json.encode(recorded)))
+
+
+def load_checks(file: Path) -> RecordedChecks:
+    return msgspec.json.decode(lzma.decompress(file.read_bytes()), type=RecordedChecks)
 
 
 def replay(watch: RecordedWatch) -> Judgement:

@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal, cast, get_args
@@ -10,6 +11,7 @@ from benchmarks._verdicts.openrc_image import openrc_image
 from benchmarks._verdicts.self_hosted_image import self_hosted_image
 from benchmarks._verdicts.server_image import GROUPS, package_image, server_image, wordpress_image
 from benchmarks._verdicts.upgrade_image import upgrade_image
+from nanny_ops.lab.guests.docker_image import PACKAGES as DOCKER_PACKAGES
 from nanny_ops.lab.guests.docker_image import docker_image
 from nanny_ops.lab.guests.docker_variant import DEBIAN, VARIANTS, Variant, current_compose
 from nanny_ops.lab.guests.service_image import service_image
@@ -21,12 +23,16 @@ SERVER_SETS = ("real", "real-unseen", "sweep", "busy")
 UPGRADE_SETS = ("upgrades", "upgrades-unseen")
 #: The sets whose guests run one real application in /opt.
 SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
+#: The sets whose guests run cron and Postfix, as Proxmox's templates do, and get security updates of common libraries.
+TEMPLATE_SETS = ("drawn", "everyday", "pending")
+TEMPLATE_PACKAGES = ("cron", "curl", "logrotate", "postfix", "procps")
+LIBRARIES = {12: ("libc6", "libssl3", "tzdata", "zlib1g"), 13: ("libc6", "libssl3t64", "tzdata", "zlib1g")}
 #: For the sets whose guests have clients and jobs by day: the days that are played before the night.
-DAYS_BEFORE = {"drawn": 1, "busy": 3}
+DAYS_BEFORE = {"drawn": 1, "everyday": 1, "pending": 1, "busy": 3}
 #: The healthy guests of "real" that the set "busy" plays again.
 BUSY = ("database-server", "directory-server", "file-server", "mail-server", "name-server", "tls-site", "wordpress")
 SETS = (
-    "drawn",
+    *TEMPLATE_SETS,
     "known",
     "held-out",
     "unseen",
@@ -77,7 +83,7 @@ class Scenario:
     #: The set "applications" plays its files with each variant of Docker; a guest may run files of projects/.
     docker: Variant = DEBIAN
     projects: tuple[str, ...] = ()
-    #: In "drawn" and of an upgrade: the guest's packages. Then those that its admin installs on Debian 13.
+    #: In ``TEMPLATE_SETS`` and upgrades: the guest's packages. Then those that its admin installs on Debian 13.
     packages: tuple[str, ...] = ()
     later: tuple[str, ...] = ()
     #: In "untidy" and the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
@@ -85,9 +91,14 @@ class Scenario:
     is_busy: bool = False
     #: In "drawn": the packages of the guilty source, which are one update.
     update: tuple[str, ...] = ()
+    #: In "everyday": the packages that get a harmless update, and the events of the days after it.
+    harmless: tuple[str, ...] = ()
+    events: tuple[str, ...] = ()
 
     def image(self, cache: Path) -> Path:
         """Return the image of its guest, building it on first use. Raises MachineError."""
+        if self.set in TEMPLATE_SETS:
+            return _template_image(cache, self)
         if self.has_docker:
             if self.docker.has_current_compose:
                 current_compose(cache)  # the benchmark's own network reaches nothing
@@ -98,43 +109,57 @@ class Scenario:
             return self_hosted_image(cache)
         if self.set == "openrc":
             return openrc_image(cache)
-        if self.set == "drawn":
-            return _drawn_image(cache)
         if self.wordpress:
             return wordpress_image(cache)
         if self.set in SERVER_SETS:
             return server_image(cache, SUITES[self.debian])
         return service_image(cache, large=self.large)
 
+    @property
+    def guilty_packages(self) -> frozenset[str]:
+        """Return the packages of the harmful update; a healthy scenario has none."""
+        return frozenset({self.guilty, *self.update} - {""})
+
     def is_named_in(self, text: str) -> bool:
         """Return whether a text names a package of the harmful update."""
-        return any(word.rstrip(".,") in (self.guilty, *self.update) for word in text.split())
+        return any(word.rstrip(".,") in self.guilty_packages for word in text.split())
 
     @property
     def source(self) -> str:
         """Return its shell functions, after those that it builds on."""
         files = [FOLDER / "guest.sh"]
-        if self.has_docker:
+        if self.has_variants:
             files.append(FOLDER / "docker.sh")
         if self.set == "openrc":
             files.append(FOLDER / "openrc.sh")
-        if self.set in ("drawn", *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
+        if self.set in (*TEMPLATE_SETS, *SERVER_SETS, *SELF_HOSTED_SETS, *UPGRADE_SETS):
             files.append(FOLDER / "servers.sh")
         if self.set in UPGRADE_SETS:
             files.append(FOLDER / "upgrades.sh")
-        if self.set == "drawn":
-            files.append(FOLDER / "drawn.sh")
+        if self.set in ("sweep", "pending"):
+            files.append(FOLDER / "defaults.sh")
         if self.is_busy:
             files.append(FOLDER / "busy.sh")
-        variables = f"packages='{GROUPS[self.group]}'\n" if self.group else ""
+        if self.set in TEMPLATE_SETS:
+            files += [FOLDER / "template.sh", FOLDER / f"{self.set}.sh"]
         if self.guest:
             shared = FOLDER / f"{self.set.removesuffix('-unseen')}.sh"
             files += [shared, self.file.parent / f"guests/{self.guest}.sh"]
-            variables += f"application={self.guest}\n"
         if self.projects:
             files += [FOLDER / "projects.sh", *(FOLDER / f"projects/{name}.sh" for name in self.projects)]
-            variables += f"projects='{' '.join(self.projects)}'\n"
-        return variables + "\n".join(file.read_text() for file in (*files, self.file))
+        variables = [f"{name}='{' '.join(words)}'" for name, words in self._variables().items() if words]
+        return "\n".join([*variables, *(file.read_text() for file in (*files, self.file))])
+
+    def _variables(self) -> dict[str, Sequence[str]]:
+        """Return the shell variables that the functions of its set read."""
+        variables: dict[str, Sequence[str]] = {"application": self.guest.split(), "projects": self.projects}
+        if self.group:
+            variables["packages"] = GROUPS[self.group].split()
+        if self.set in TEMPLATE_SETS:
+            variables["libraries"] = LIBRARIES[self.debian]
+        if self.set == "pending":
+            variables["packages"] = self.packages
+        return variables
 
     @property
     def steps(self) -> list[Step]:
@@ -150,6 +175,11 @@ class Scenario:
     @property
     def has_docker(self) -> bool:
         """Return whether its guest runs Docker, and its patch updates images."""
+        return self.has_variants or _is_everyday_docker(self.file)
+
+    @property
+    def has_variants(self) -> bool:
+        """Return whether it is played with each variant of Docker."""
         return self.set == "applications"
 
     @property
@@ -166,7 +196,7 @@ class Scenario:
 
     @property
     def name(self) -> str:
-        if self.has_docker:
+        if self.has_variants:
             return f"{self.file.stem}@{self.docker}"
         if self.is_busy:
             return f"busy-{self.file.stem}"
@@ -186,12 +216,29 @@ class Scenario:
         return "busy" if self.is_busy else self.file.parent.name
 
 
-def _drawn_image(cache: Path) -> Path:
-    """Return the one image of the set "drawn", which has the packages of all its scenarios."""
-    packages = {"cron", "curl", "logrotate", "procps"}
-    for file in (FOLDER / "drawn").glob("*.sh"):
-        packages.update(load(file).packages)
-    return package_image(cache, "mornings", SUITES[12], ("--no-install-recommends", *sorted(packages)))
+def _is_everyday_docker(file: Path) -> bool:
+    return file.match("everyday/docker-*")
+
+
+def _template_image(cache: Path, scenario: Scenario) -> Path:
+    """Return the image that the scenarios of one set and one Debian share.
+
+    A guest of "pending" has its own, since it would get the updates of the others' packages too.
+    """
+    files = [scenario.file] if scenario.set == "pending" else scenario.file.parent.glob("*.sh")
+    packages = {*TEMPLATE_PACKAGES, *LIBRARIES[scenario.debian]}
+    for one in map(load, files):
+        if one.debian == scenario.debian:
+            packages.update(one.packages, one.harmless)
+    if scenario.has_docker:
+        packages.update(DOCKER_PACKAGES)
+    return package_image(cache, "mornings", SUITES[scenario.debian], ("--no-install-recommends", *sorted(packages)))
+
+
+def _variable(file: Path, name: str) -> tuple[str, ...]:
+    """Return the words of a shell variable that a line of the file begins with."""
+    found = re.search(rf"^{name}=('.*?'|\S+)", file.read_text(), re.MULTILINE)
+    return tuple(found[1].strip("'").split()) if found else ()
 
 
 def load(file: Path) -> Scenario:
@@ -205,7 +252,6 @@ def load(file: Path) -> Scenario:
         raise ValueError(f"{file} has unknown labels: {', '.join(sorted(unknown))}")
     if ("harmful" in flags) == ("healthy" in flags) or ("harmful" in flags) != ("guilty" in values):
         raise ValueError(f"{file} needs the line 'labels healthy' or 'labels harmful guilty=PACKAGE'")
-    update = re.search(r"^UPDATE=('.*?'|\S+)", file.read_text(), re.MULTILINE)
     return Scenario(
         file=file,
         harmful="harmful" in flags,
@@ -213,13 +259,15 @@ def load(file: Path) -> Scenario:
         cause=values.get("cause", ""),
         settle=int(values.get("settle", Scenario.settle)),
         group="",
-        debian=Scenario.debian,
+        debian=13 if _is_everyday_docker(file) else Scenario.debian,
         docker=DEBIAN,
         projects=tuple(values["projects"].split(",")) if "projects" in values else (),
         packages=tuple(values.get("packages", "").split()),
         later=tuple(values.get("later", "").split()),
         guest=values.get("guest", ""),
-        update=tuple(update[1].strip("'").split()) if update else (),
+        update=_variable(file, "UPDATE"),
+        harmless=_variable(file, "UPDATES"),
+        events=_variable(file, "EVENTS"),
         **options,
     )
 
@@ -227,7 +275,7 @@ def load(file: Path) -> Scenario:
 def load_all() -> list[Scenario]:
     """Return the scenarios of all sets. Raises ValueError."""
     scenarios = [load(file) for name in SETS if name != "sweep" for file in sorted((FOLDER / name).glob("*.sh"))]
-    with_docker = [one for one in scenarios if one.has_docker]
+    with_docker = [one for one in scenarios if one.has_variants]
     scenarios += [replace(one, docker=other) for other in VARIANTS.values() if other != DEBIAN for one in with_docker]
     scenarios += [replace(one, is_busy=True) for one in scenarios if one.name in BUSY]
     sweep = load(FOLDER / "sweep/packages.sh")

@@ -6,9 +6,14 @@ import subprocess
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Literal, TextIO
 
+import msgspec
+
+from benchmarks._verdicts import blamed
+from benchmarks._verdicts.finding import Finding
 from benchmarks._verdicts.scenario import FOLDER, Scenario
 from benchmarks._verdicts.site import ADDRESS, Site
 
@@ -61,12 +66,16 @@ class Trial:
     #: offered that command.
     is_taken_back: bool = False
     admin_names_package: bool = False
+    #: The finding of the night, and then that of each day.
+    findings: list[Finding] = field(default_factory=list)
+    #: The source of the guilty package, and its other packages.
+    family: list[str] = field(default_factory=list)
 
     def save(self, logs: Path) -> None:
         folder = logs / self.scenario.name
         folder.mkdir(parents=True, exist_ok=True)
         facts = {name: value for name, value in vars(self).items() if name != "scenario"}
-        (folder / "trial.json").write_text(json.dumps(facts, indent=2))
+        (folder / "trial.json").write_text(json.dumps(msgspec.to_builtins(facts), indent=2))
         (folder / "report.txt").write_text(self.morning_report)
         (folder / "mails.txt").write_text("\n\n".join(self.mails))
 
@@ -106,18 +115,44 @@ class Trial:
 
     @property
     def right(self) -> bool:
-        if self.misread or (self.mails_by_day and not self.scenario.harmful):
+        if self.misread or self.blames or self.false_mails:
             return False
-        return self.result in ("good morning", "upgraded", "confirmed") or self.is_named
+        return self.result in ("upgraded", "confirmed") or self.ends_well
+
+    @property
+    def false_mails(self) -> int:
+        """Return the mails on days without any trouble."""
+        return 0 if self.scenario.harmful or self.scenario.events else self.mails_by_day
+
+    @property
+    def ends_well(self) -> bool:
+        """Return whether the morning was good, or a mail has named the update and its command has taken it back."""
+        return self.result == "good morning" or (self.is_named and self.is_taken_back and not self.admin_names_package)
+
+    @property
+    def guilty(self) -> set[str]:
+        """Return all names of the harmful update."""
+        return {*self.scenario.guilty_packages, *self.family}
+
+    @property
+    def charges(self) -> list[tuple[Finding, set[str]]]:
+        """Return each finding with the blame that it adds on innocent updates."""
+        return [(one, one.charges(before, self.guilty)) for before, one in pairwise([Finding(), *self.findings])]
+
+    @property
+    def blames(self) -> set[str]:
+        """Return all blame on innocent updates, also in the mails after the last finding."""
+        found = blamed.updates(" ".join([self.morning_report, *self.mails])) - self.guilty
+        return found.union(*(charges for _, charges in self.charges))
 
     @property
     def is_named(self) -> bool:
-        """Return whether the guest is broken, and a mail has given the harmful update as the cause.
+        """Return whether the guest is broken, and a mail has given the harmful update as the cause, or one of several.
 
         Only the first sentence of the cause counts: the next ones list all that the service uses.
         """
         cause = self.story.get("cause", "").partition(". ")[0]
-        if self.result != "broken" or not self.scenario.is_named_in(cause):
+        if self.result != "broken" or self.guilty.isdisjoint(word.rstrip(".,:;") for word in cause.split()):
             return False
         return any(cause in " ".join(mail.split()) for mail in self.mails)
 
@@ -143,7 +178,13 @@ class Trial:
 def saved_trials(logs: Path, scenarios: Iterable[Scenario]) -> list[Trial]:
     """Return the last trial of each of these scenarios that has one in a folder of logs."""
     files = {scenario: logs / scenario.name / "trial.json" for scenario in scenarios}
-    return [Trial(scenario, **json.loads(file.read_text())) for scenario, file in files.items() if file.is_file()]
+    return [_load(scenario, file) for scenario, file in files.items() if file.is_file()]
+
+
+def _load(scenario: Scenario, file: Path) -> Trial:
+    facts = json.loads(file.read_text())
+    findings = [Finding(**finding) for finding in facts.pop("findings", ())]
+    return Trial(scenario, findings=findings, **facts)
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 
+from benchmarks._verdicts import blamed
 from benchmarks._verdicts.figures import figures
+from benchmarks._verdicts.finding import Finding
 from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load_all
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
@@ -64,7 +66,8 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
         Trial(healthy, "good morning", rollbacks=1, **told("ok", "")),
     ]
     found = {figure.name: (figure.value, figure.unit, figure.within) for figure in figures(trials)}
-    assert found["harmful: mended in the night, or named by the next evening"] == (1, "of 3", False)
+    assert found["all: good endings"] == (1, "of 3", False)
+    assert found["all: guests with an innocent update blamed"] == (0, "of 4", True)
     for name in ("broken, and flagged", "first suspect is guilty", "decisive line is quoted"):
         assert found[f"harmful: {name}"] == (1, "of 3", None)
     assert found["healthy: ever rolled back"] == (1, "of 1", False)
@@ -77,6 +80,7 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
     ("cause", "mail", "is_named"),
     [
         ("The likely update is app 1.1.", "The likely update is\napp 1.1.", True),
+        ("It is one of these: zlib1g 2, app 1.1.", "It is one of these: zlib1g 2, app 1.1.", True),
         ("The likely update is app 1.1.", "2 updates: app, zlib1g", False),
         ("The likely update is app-docs 1.1.", "The likely update is app-docs 1.1.", False),
         ("It is likely zlib1g 2. It also uses app 1.1.", "It is likely zlib1g 2. It also uses app 1.1.", False),
@@ -84,6 +88,62 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
 )
 def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mail: str, is_named: bool) -> None:
     assert Trial(HARMFUL, "broken", story={"cause": cause}, mails=[mail]).is_named is is_named
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        ("The likely update is\nlibssl3 3.0.1-1. Other updates that nginx uses: zlib1g 1:1.2.", "libssl3"),
+        ("The likely update is php8.2-fpm 8.2.1, since nginx names it.", "php8.2-fpm"),
+        ("The likely update is among app 1.1, zlib1g 2 and 3 more.", "app zlib1g"),
+        ("web1 has a regression, likely from tzdata\nIts patch passed.", "tzdata"),
+        ("The cause is app 1.1 and libc6 2.36, proven by tries on the guest.", "app libc6"),
+        ("Suspect: app 1.1 (likely: it owns the failing service). As likely: cron, at.", "app cron at"),
+        ("Run 'nanny-ops patch downgrade\nweb1 openssl --allow-vendor'.", "openssl"),
+        ("Suspect: app 1.1 (a guess). As likely: cron.", ""),
+        ("The cause is not known yet, and may be among these: app 1.1.", ""),
+        ("If an update is the cause, it is one of these: app 1.1, zlib1g 2.", ""),
+        ("It is one of these: app 1.1, zlib1g 2. Run 'nanny-ops patch downgrade web1 --search'.", ""),
+        ("See 'nanny-ops patch downgrade web1' and then 'nanny-ops status'.", ""),
+    ],
+)
+def test_an_update_is_blamed_if_it_is_called_likely_or_the_cause_or_is_offered_by_name(text: str, names: str) -> None:
+    assert blamed.updates(text) == set(names.split())
+
+
+def test_a_good_morning_is_wrong_if_a_mail_blames_a_package_of_another_source() -> None:
+    mails = ["The likely update is libapp1 1.1.", "The likely update is zlib1g 2."]
+    trial = Trial(HARMFUL, "good morning", family=["libapp1"], mails=mails)
+    assert (trial.ends_well, trial.blames, trial.right) == (True, {"zlib1g"}, False)
+
+
+@pytest.mark.parametrize(("is_offered", "helps"), [(True, True), (True, False), (False, True)])
+def test_a_mailed_update_ends_well_only_by_the_command_of_the_mail(is_offered: bool, helps: bool) -> None:
+    cause = "The likely update is app 1.1."
+    trial = Trial(HARMFUL, "broken", story={"cause": cause}, mails=[cause])
+    trial.is_taken_back, trial.admin_names_package = helps, not is_offered
+    assert trial.ends_well is (is_offered and helps)
+
+
+def test_an_event_counts_only_for_what_it_adds() -> None:
+    def check(*keys: str) -> dict[str, Any]:
+        return {"patch_ids": ["p"], "regressions": [{"key": key, "since": "", "state": "fails"} for key in keys]}
+
+    findings = [
+        Finding(),
+        Finding(event="a", mails=["If an update is the cause, it is one of these: cron 3, at 3."], check=check()),
+        Finding(event="b", is_regressed=True, held=["cron"], check=check("x")),
+        Finding(event="c", is_regressed=True, held=["cron"], check=check("x")),
+        Finding(event="d", is_regressed=True, held=["cron"], check=check("x", "y")),
+        Finding(event="e"),
+    ]
+    scenario = Scenario(file=Path("everyday/a.sh"), harmful=False, events=tuple("abcde"))
+    trial = Trial(scenario, "good morning", answer={"outcome": "ok"}, findings=findings, days=5, mails_by_day=1)
+    charged = {finding.event: charges for finding, charges in trial.charges if charges}
+    assert charged == {"b": {"regressed", "hold of cron"}, "d": {"regressed"}}
+    found = {figure.name: figure.value for figure in figures([trial])}
+    names = ("events with an innocent update blamed", "mails by day", "days without a comparison")
+    assert [found[f"everyday: {name}"] for name in names] == [2, 1, 1]
 
 
 def test_a_mail_on_a_healthy_day_is_false() -> None:
@@ -96,6 +156,7 @@ def test_a_mail_on_a_healthy_day_is_false() -> None:
 def test_the_trials_of_several_runs_add_up_and_the_last_of_a_scenario_counts(tmp_path: Path) -> None:
     first, second = load_all()[:2]
     trials = [Trial(first, "broken"), Trial(first, "lacks updates", lacking=["zlib1g"]), Trial(second, "good morning")]
+    trials[-1].findings = [Finding(event="a", held=["zlib1g"])]
     for trial in trials:
         trial.save(tmp_path)
     assert saved_trials(tmp_path, load_all()) == trials[1:]

@@ -1,0 +1,34 @@
+"""The updates that a mail or a story blames, read from its words as an admin would read them."""
+
+import re
+import shlex
+
+_NAME = r"[a-z0-9][^\s,]*"
+_VERSION = r"[^\s,]*\d[^\s,]*"
+_AND = r"(?:, and |, | and )"
+_UPDATES = rf"{_NAME}(?: {_VERSION})?(?:{_AND}{_NAME} {_VERSION})*"
+_LIKELY_SUSPECT = r"\((?:very )?likely[^)]*\)"
+#: Each has a list of updates as its group. "One of these" and "a guess" blame none.
+_CHARGES = (
+    rf"[Tt]he (?:likely update|cause) is (?:among )?(?!not |unknown|one of )({_UPDATES})",
+    rf"likely from ({_NAME})",
+    rf"Suspect: ({_UPDATES}) {_LIKELY_SUSPECT}",
+    rf"{_LIKELY_SUSPECT}\. As likely: ({_NAME}(?:{_AND}{_NAME})*)",
+)
+
+
+def offers(text: str) -> list[list[str]]:
+    """Return the words of each downgrade that a text offers, without the program's name."""
+    commands = re.findall(r"'nanny-ops (patch downgrade [^\s']+ [^']+)'", " ".join(text.split()))
+    return [shlex.split(command) for command in commands]
+
+
+def updates(text: str) -> set[str]:
+    """Return the packages that a text calls likely or the cause, and those whose downgrade it offers by name."""
+    text = " ".join(text.split())
+    lists = [found for charge in _CHARGES for found in re.findall(charge, text)]
+    names = {update.split()[0].rstrip(".:") for found in lists for update in re.split(_AND, found)}
+    for words in offers(text):
+        if "--search" not in words:
+            names.update(word.partition("=")[0] for word in words[3:] if re.fullmatch(_NAME, word))
+    return {name for name in names if not name.isdigit()}  # as in "and 3 more"

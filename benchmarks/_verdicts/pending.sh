@@ -1,0 +1,15 @@
+# shellcheck shell=bash disable=SC2046,SC2154
+# What the set "pending" uses beside defaults.sh and template.sh. A scenario only names its packages.
+setup() {
+    local name
+    start_template
+    start_packages
+    # The disks are the host's, and the lab masks apt's timers.
+    start $(grep '\.timer$' $DEBS/enabled | grep -xFf <(ls /lib/systemd/system) | grep -v -e ^fstrim -e ^e2scrub -e ^apt-)
+    offer_pending $(installed | cut -d ' ' -f 1)
+    offer_libraries
+    note_serving
+    ! for name in $packages; do runs "$name" || echo "No service of $name runs."; done | grep .
+}
+runs() { systemctl show --property SubState $(units_of "$1") | grep -qx SubState=running; }
+clients() { :; }
