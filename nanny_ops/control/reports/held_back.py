@@ -160,7 +160,7 @@ def _left_once(tx: Tx, suspects: Suspects, target: Target) -> set[Version]:
     delayed = suspects.of(target.place).delayed
     patch = order_store.find(tx, target.orders.patch) if delayed else None
     names = {hold.name for hold in patch.request_as(PatchSpec).held_back} if patch else set()
-    return {version for version in suspects.doubtful if version[0] in names.intersection(delayed)}
+    return {version for version in suspects.unproven if version[0] in names.intersection(delayed)}
 
 
 def _of_story(name: str, status: str, told: Story) -> ReportItem:

@@ -67,7 +67,7 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
     """Return the offer for a target that a patch has left broken."""
-    further = of(tx, place, named, [name for name, _ in (*own.search.blamed, *own.search.guessed)], own.damaged_at)
+    further = of(tx, place, named, [name for name, _ in own.likely], own.damaged_at)
     if not (done := _downgraded_since(tx, place, own.damaged_at)):
         return further
     again = reinstall_command(named, [one.update for one in done])
@@ -92,8 +92,8 @@ def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
     return symptom.state == FAILS and last_at >= changed_at.replace(microsecond=0)
 
 
-def of(tx: Tx, place: Place, named: str, suspects: Sequence[str], since: datetime = EPOCH) -> Offer:
-    """Return the offer for a symptom since some time; ``suspects`` are installed packages, the likeliest first."""
+def of(tx: Tx, place: Place, named: str, likely: Sequence[str], since: datetime = EPOCH) -> Offer:
+    """Return the offer for a symptom since some time; without ``likely`` packages that is the search."""
     status = patch_status_store.find(tx, *place)
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     updates = [one for one in recent_updates.of(tx, status) if is_package(one.source)]
@@ -104,7 +104,7 @@ def of(tx: Tx, place: Place, named: str, suspects: Sequence[str], since: datetim
     seen_at = status.tried_at or EPOCH  # a story has no clock, and each check drops the updates that have expired
     possible = [one for one in updates if not downgrade.refusal(one.source, [one], seen_at)]
     search = command(named, "--search")
-    likeliest = next((one for name in suspects for one in updates if one.has(name)), None)
+    likeliest = next((one for name in likely for one in updates if one.has(name)), None)
     if likeliest is None:
         text = f"To find the update and take it back with all data kept, run '{search}'."
         return Offer(text, search) if possible else Offer()

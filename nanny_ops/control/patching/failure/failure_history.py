@@ -28,6 +28,7 @@ from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.failure.search import stored as stored_search
+from nanny_ops.control.patching.failure.search.pool import Source
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES, Clones, Search
 from nanny_ops.control.patching.failure.suspect_ranking import Ranking
 from nanny_ops.control.patching.failure.target_damage import Damage
@@ -77,6 +78,10 @@ class FailureHistory:
     units: list[str] = field(default_factory=list)
     #: Set while it needs repair, or its state is not known.
     damage: Damage | None = None
+    #: The suspects of its last damage by their sources, the closest first; empty if the evidence sets one apart.
+    guesses: list[Source] = field(default_factory=list)
+    #: The suspects that had their proof before the last patch that has left it broken or half installed.
+    proven_before: list[Version] = field(default_factory=list)
     #: A loss that has outlasted a rollback, until it is back or accepted. It keeps no update from the target.
     loss: Damage | None = None
     lost_at: datetime = EPOCH
@@ -107,7 +112,7 @@ class FailureHistory:
     #: What its regression checks have found, the most serious first, and what the last one could not read.
     regressions: list[KnownRegression] = field(default_factory=list)
     unread: list[str] = field(default_factory=list)
-    #: The packages whose security fixes it has left once for a regression elsewhere, until they are installed.
+    #: The packages that it has left once for an unproven suspect of another target, until they are installed.
     delayed: list[str] = field(default_factory=list)
     #: The history before the last patch, which is judged again after a reboot or a late result.
     before: "FailureHistory | None" = None
@@ -171,6 +176,29 @@ class FailureHistory:
             guessed = []
         blamed = [version for version in self.search.blamed if version not in self.refused_here]
         return [*blamed, *self.accepted, *guessed]
+
+    @property
+    def candidates(self) -> list[Version]:
+        """Return all versions of its guesses."""
+        return [version for source in self.guesses for version in source]
+
+    @property
+    def is_guessing(self) -> bool:
+        """Return whether it is broken, and neither the evidence nor a clone sets a suspect apart."""
+        return bool(self.damage and self.guesses) and set(self.guilty).isdisjoint(self.candidates)
+
+    @property
+    def likely(self) -> list[Version]:
+        """Return the versions that the evidence blames for its failed patches."""
+        return [] if self.is_guessing else self.search.blamed
+
+    def has_proof(self, version: Version) -> bool:
+        """Return whether a rollback, a try or a downgrade has ended the failure of which a version is suspected."""
+        if version in self.guilty or version in self.proven_before:
+            return True
+        if self.damage or self.is_half_installed:
+            return False
+        return version in self.undone or version not in self.accepted
 
     def keeps(self, version: Version) -> bool:
         """Return whether a suspect stays held until it is replaced or released, so that no run tries it again."""
@@ -457,7 +485,8 @@ def _after(
     if is_down:
         damage = Damage.of(patch.id, verdict, _reports(tx, patch, looks), patch.request_as(PatchSpec).probes)
         damage = old.damage.adding(damage) if old.damage else replace(damage, since=new.broken_at)
-        new = replace(new, damage=damage, harm=None, in_a_row=old.in_a_row)
+        new = replace(new, damage=damage, harm=None, in_a_row=old.in_a_row, proven_before=_with_proof(old))
+        new = replace(new, guesses=old.guesses if old.damage else [])
     else:
         harm = Harm.of(patch.id, verdict)
         new = replace(new, harm=old.harm.adding(harm) if old.harm and is_try else harm)
@@ -466,6 +495,9 @@ def _after(
     ranking, reports = rank(tx, patch, changes, looks), _reports(tx, patch, looks)
     if reports[-1].end == StepEnd.LOSS_STAYS and not health.blames_updates(reports[-1], reports[-1]):
         return new
+    pool = reading.pool(tx, patch, ranking, changes)
+    if is_down and (old.damage is None or old.damage.is_only_doubt):
+        new = replace(new, guesses=pool.sources_of(ranking.candidates))
     is_searched = bool(old.search.pools or old.search.freed)
     search = replace(old.search, limits=reading.limits(tx, patch, reports, old.search))
     return replace(
@@ -473,10 +505,14 @@ def _after(
         harmful_patches=[*old.harmful_patches, patch.id][-MAX_HARMFUL:],
         failed_at_reboot=(is_searched and old.failed_at_reboot) or reading.was_rebooted(patch, reports[-1]),
         units=list(dict.fromkeys([*_units(reports), *(old.units if is_searched else ())]))[:MAX_UNITS],
-        search=search.after_failure(reading.pool(tx, patch, ranking, changes)),
+        search=search.after_failure(pool),
         allowed=[version for version in old.allowed if version not in ranking.versions],
         released=[version for version in old.released if version not in ranking.versions],
     )
+
+
+def _with_proof(own: FailureHistory) -> list[Version]:
+    return [version for version in own.held if own.has_proof(version)]
 
 
 def _after_harmless(
@@ -522,6 +558,7 @@ def _after_stop(
         broke_clone=False,
         harm=Harm.of(patch.id, verdict),
         is_half_installed=report.leaves_half_installed,
+        proven_before=_with_proof(old),
         refused_here=[*old.refused_here, *(failed if report.end == StepEnd.INSTALLATION_REPAIRED else ())],
         search=old.search.after_pass(installed, pending, unasked=pending).blaming(failed),
         allowed=[version for version in old.allowed if version not in failed],

@@ -33,6 +33,8 @@ class HeldSuspect:
     undone_on: Place | None = None
     #: When each guest tries an application again whose new releases cannot be looked up.
     retries: list[datetime] = field(default_factory=list)
+    #: Whether the other targets leave it for one run only.
+    is_held_once: bool = False
 
     @property
     def id(self) -> str:
@@ -43,7 +45,8 @@ class HeldSuspect:
     @property
     def charge(self) -> str:
         """Return the predicate of a sentence on what it has broken."""
-        return held_versions.charge((self.package, self.version), self.broken)
+        limit = " (other guests and hosts leave it for one run only)" if self.is_held_once else ""
+        return held_versions.charge((self.package, self.version), self.broken) + limit
 
 
 def of_teams(tx: Tx, teams: Collection[str]) -> list[HeldSuspect]:
@@ -69,7 +72,9 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
         if own.damage:  # it may still have these installed, and does not get them again after a rollback
             versions += [version for version in suspects.own_held(target.place) if version not in versions]
         for version in [*versions, *suspects.of_broken(target.place)]:
-            held = HeldSuspect(team_id, *version, suspects.versions[version])
+            held = HeldSuspect(
+                team_id, *version, suspects.versions[version], is_held_once=version in suspects.held_once
+            )
             if version in own.undone:
                 held = replace(held, broken=[own], undone_on=target.place)
             held = found.setdefault((version, held.undone_on), held)

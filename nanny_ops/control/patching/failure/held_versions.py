@@ -8,8 +8,10 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import Proof
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import is_application, spelled_out
 
+NAMED_SUSPECTS = 6
 _CAUSES: dict[Proof, str] = {
     "guest": "The cause is {}, proven by tries on the guest.",
     "clone": "The cause is {}, proven on a clone.",
@@ -43,9 +45,7 @@ def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: boo
         return f"was downgraded on {join_names([item.name for item in broken])}"
     regressed = [item for item in broken if item.regressions_by(version)]
     if regressed and not any(version in item.accused for item in broken):
-        is_once = all(version in one.held_once for item in regressed for one in item.regressions_by(version))
-        limit = " (held for one run only)" if is_once and not any(version in item.undone for item in broken) else ""
-        return f"is suspected of a regression on {join_names([item.name for item in regressed])}{limit}"
+        return f"is suspected of a regression on {join_names([item.name for item in regressed])}"
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         predicate = "was in a failed patch of" if is_stored else "is suspected of having broken"
         return f"{predicate} {join_names(names)}"
@@ -97,6 +97,20 @@ def causes(proofs: Mapping[Version, Proof]) -> Iterator[str]:
 def cause(versions: Iterable[Version], how: Proof) -> str:
     """Return the sentence on how sure it is that these versions have broken a target."""
     return _CAUSES[how].format(describe(versions))
+
+
+def one_of(versions: Sequence[Version], *, is_certain: bool = True) -> str:
+    """Return the sentence on suspects of which none stands out; it ``is_certain`` if the patch is to blame."""
+    names = [f"{spelled_out(name)} {short(version)}".strip() for name, version in versions]
+    if len(names) == 1:
+        return f"If an update is the cause, it is {names[0]}."
+    start = "It is" if is_certain else "If an update is the cause, it is"
+    return f"{start} one of these: {first_of(names, NAMED_SUSPECTS)}."
+
+
+def guess(own: FailureHistory) -> str:
+    """Return the sentence on the suspects of a broken target; empty if the evidence or a clone sets one apart."""
+    return one_of([source[0] for source in own.guesses]) if own.is_guessing else ""
 
 
 def describe(versions: Iterable[Version]) -> str:

@@ -72,15 +72,14 @@ class KnownRegression:
         return [version for version in self.likely if version not in self.released]
 
     @property
-    def is_doubtful(self) -> bool:
-        """Return whether its evidence is too little to keep a security fix back for more than one run."""
-        is_guess = len({number for _, number in self.likely}) > 1
-        return self.symptom.strangers_can_cause or bool(self.symptom.later_changes) or is_guess
+    def is_proven(self) -> bool:
+        """Return whether the symptom has ended without the held versions."""
+        return not self.symptom.is_open
 
     @property
     def held_once(self) -> list[Version]:
-        """Return the held versions that each target leaves for one run only: security fixes, on doubtful evidence."""
-        return [version for version in self.held if version not in self.ordinary] if self.is_doubtful else []
+        """Return the held versions that each other target leaves for one run only."""
+        return [] if self.is_proven else [version for version in self.held if version not in self.ordinary]
 
     def shares_cause(self, other: "KnownRegression") -> bool:
         """Return whether two regressions have a likely suspect in common, or have none and are of one service."""

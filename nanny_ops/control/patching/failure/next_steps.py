@@ -42,8 +42,8 @@ class Remainder:
 
 
 def corrected(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> TargetVerdict:
-    """Return a verdict without the node's suspect if tries have found the guilty version, which may be another."""
-    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven(tx, patch))
+    """Return a verdict without the node's suspect if tries have found the guilty version, or it is one of several."""
+    is_outdated = verdict.breakage and (_guilty(tx, patch) or _proven(tx, patch) or _guess(tx, patch))
     return without_suspect(verdict) if is_outdated else verdict
 
 
@@ -73,6 +73,8 @@ def suspicion(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
         found.append(held_versions.proof(guilty, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED))
     elif proven := _proven(tx, patch):
         found += held_versions.causes(proven)
+    elif guess := _guess(tx, patch):
+        found.append(guess)
     elif not verdict.breakage.package and ranking.versions:
         if ranking.count == len(ranking.versions) > MAX_NAMED:
             found.append(f"Suspect: none stands out among its {counted(ranking.count, 'update')}.")
@@ -157,6 +159,12 @@ def goes_on(tx: Tx, patch: StoredOrder) -> bool:
     """Return whether a patch is part of work whose later runs go on by themselves after a failure."""
     terms = reading.terms_of(tx, patch)
     return terms is not None and terms.continues
+
+
+def _guess(tx: Tx, patch: StoredOrder) -> str:
+    """Return the sentence on the suspects of a patch that has left its target broken, if none of them stands out."""
+    own = failure_history.of_target(tx, patch)
+    return held_versions.guess(own) if own.damage and own.damage.order_id == patch.id else ""
 
 
 def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:

@@ -67,14 +67,18 @@ def end_observation(tx: Tx, place: Place) -> None:
 
 
 def record_delays(tx: Tx, patch: StoredOrder, remaining: Sequence[RemainingPackage]) -> None:
-    """Store that a target has had its one run without the security fixes that only doubtful evidence speaks against."""
+    """Store that a target has had its one run without the updates that are held without proof.
+
+    That goes by name, so neither a further symptom nor a newer version delays a package again before it is installed.
+    """
     suspects, place = Suspects.of_team(tx, patch.team_id), status_update.place(tx, patch)
-    if suspects.doubtful:
-        left = [*suspects.packages(place), *suspects.applications(place), *suspects.images(place)]
-        names = {name for name, _ in suspects.held_once.intersection(left)}
-        names |= _needed_by_fixes(suspects.doubtful.intersection(left), remaining)
-        names &= failure_history.pending_names(tx, patch)
+    if suspects.unproven:
         own = failure_history.at(tx, place)
+        left = {*suspects.packages(place), *suspects.applications(place), *suspects.images(place)}.difference(own.held)
+        names = {name for name, _ in suspects.held_once & left}
+        names |= _needed_by_fixes(suspects.unproven & left, remaining)
+        names |= waiting_for(names, remaining) & {one.name for one in remaining if one.security is not False}
+        names &= failure_history.pending_names(tx, patch)
         _put(tx, patch, own, replace(own, delayed=sorted({*own.delayed, *names})))
 
 

@@ -194,7 +194,7 @@ def _of_damage(
         step = f"{remedy} Then run '{patch}'. {_accept(named)}"
     return replace(
         story,
-        cause=story.cause or _cause(own),
+        cause=held_versions.guess(own) or story.cause or _cause(own),
         held=held,
         notes=[*story.notes, _unrepaired(own.damaged_at)],
         next_step=step,

@@ -20,6 +20,7 @@ UNTESTED = "untested"
 ELSEWHERE = "elsewhere"
 #: The values of ``Suspect.why`` that tie a package to the failure itself, and not just to the failing service.
 _STRONG = frozenset({INSTALLATION, BOOT, UPDATER, "named", "unit", "logged", "configuration", "network", "port"})
+_UNRELATED = frozenset({"neighbour", UNTESTED, ELSEWHERE})
 
 
 @dataclass(frozen=True)
@@ -33,6 +34,8 @@ class Ranking:
     why: str
     #: How many of those are no security fixes; they come first.
     ordinary: int
+    #: The versions that the failing services are known to use, the closest first.
+    used: Sequence[Version] = ()
 
     @property
     def likeliest(self) -> list[Version]:
@@ -48,6 +51,16 @@ class Ranking:
             return True
         sources = {version for _, version in self.likeliest}
         return len(sources) > 1
+
+    @property
+    def candidates(self) -> list[Version]:
+        """Return the suspects if the evidence sets none of them apart, and otherwise nothing.
+
+        A service's own package is worth the first try, but any other update that the service uses can break it too.
+        """
+        if self.why == "unit" and len({number for _, number in self.used}) > 1:
+            return list(self.used)
+        return list(self.used or self.versions) if self.is_guess else []
 
     @property
     def first_to_hold(self) -> list[Version]:
@@ -86,6 +99,7 @@ def rank(changes: Sequence[PackageChange], named: Sequence[Suspect], proven: Col
         count=len(likeliest),
         why=_why(installed[0], named, proven),
         ordinary=sum(not change.security for change in likeliest),
+        used=[(one.name, one.version) for one in installed if _why(one, named, proven) not in _UNRELATED],
     )
 
 

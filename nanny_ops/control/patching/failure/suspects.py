@@ -7,6 +7,9 @@ That depends on no schedule, and goes on after the guest on which a suspect was 
 A version that dpkg has refused without harm is not accused, and the others leave it only when that is widespread.
 
 The likely suspect of a regression is left even if some target runs it well, since that may not use what fails.
+
+Without proof, another target leaves a security fix or a guess for one run only. Proof is a rollback, a try or a
+downgrade that has ended the symptom.
 """
 
 from collections.abc import Collection, Iterable
@@ -53,22 +56,22 @@ class Suspects:
         shared = {version for version, found in self.versions.items() if _counts_for_all(version, found)}
         rare = {one for one in shared if sum(one in own.search.found for own in self.versions[one]) < WIDESPREAD}
         self._shared = shared - failure_history.proven(tx, team_id, rare) if rare else shared
-        #: The likely suspects of regressions, and those of them that each target leaves for one run only.
-        self._regressed: set[Version] = set()
-        lasting, firm = set(self._shared), set(self._shared)
+        #: The suspects that all leave only for a regression.
+        self.regressed: set[Version] = set()
+        proven = {
+            version
+            for version in self._shared
+            if _counts_for_all(version, [own for own in self.versions[version] if own.has_proof(version)])
+        }
         for history in self.histories.values():
             held = {version for one in history.regressions for version in one.held}
             for version in held.difference(history.suspects):
                 self.versions.setdefault(version, []).append(history)
-            self._regressed |= held - self._shared
-            lasting.update(
-                version for one in history.regressions for version in one.held if version not in one.held_once
-            )
-            firm.update(version for one in history.regressions if not one.is_doubtful for version in one.held)
-        self.held_once = self._regressed - lasting
-        #: These, and the ordinary updates that a target leaves for one run only if a security fix needs them.
-        self.doubtful = self._regressed - firm
-        self._shared |= self._regressed
+            self.regressed |= held - self._shared
+            proven.update(version for one in history.regressions if one.is_proven for version in one.held)
+        self._shared |= self.regressed
+        #: The suspects that keep no security fix from another target for more than one run.
+        self.unproven = self._shared - proven
         #: When a version has last become a suspect for all; an older check may not know that version.
         self.since = max(map(self._found_at, self._shared), default=EPOCH)
 
@@ -76,6 +79,11 @@ class Suspects:
     def of_team(cls, tx: Tx, team_id: str, included: Collection[str] = ()) -> "Suspects":
         """Return the suspects of a team; the patterns ``included`` are held back nowhere."""
         return tx.found(("suspects", team_id, *included), lambda: cls(tx, team_id, included))
+
+    @cached_property
+    def held_once(self) -> set[Version]:
+        """Return the unproven suspects that are left for one run only, even where no security fix needs them."""
+        return {version for version in self.unproven if not self._is_likely_and_ordinary(version)}
 
     def of(self, place: Place) -> FailureHistory:
         """Return the failure history of a target; an empty one if it has none."""
@@ -85,8 +93,8 @@ class Suspects:
         """Return those of the versions that a target leaves."""
         own = self.of(place)
         held = self._shared.difference(own.search.pool, own.search.blamed)  # its search decides
-        held -= {version for version in self._regressed if own.regressions_by(version)}  # its admin decides
-        held -= {version for version in self.doubtful if version[0] in own.delayed}
+        held -= {version for version in self.regressed if own.regressions_by(version)}  # its admin decides
+        held -= {version for version in self.unproven if version[0] in own.delayed}
         held.update(own.held)
         held.difference_update(own.allowed)
         held -= {version for version in held & self._inseparable if self._may_be_fixed(place, version)}
@@ -96,7 +104,8 @@ class Suspects:
         """Return the predicate of a sentence on why a target leaves a version."""
         own = self.of(place)
         broken = [own] if version in own.held else self.versions[version]
-        return held_versions.charge(version, broken, is_stored=is_stored)
+        limit = " (held for one run only)" if version in self.held_once and version not in own.held else ""
+        return held_versions.charge(version, broken, is_stored=is_stored) + limit
 
     def holds_proven_cause(self, place: Place) -> bool:
         """Return whether the search of a target has proven each of its suspects, and its next patch leaves them all."""
@@ -169,6 +178,16 @@ class Suspects:
             elif item.has_work:
                 found += [version for version in own if version[0] == name]
         return found
+
+    def _is_likely_and_ordinary(self, version: Version) -> bool:
+        histories = self.versions[version]
+        offers = [row for rows in self._pending.values() for row in rows if (row.name, row.candidate) == version]
+        if any(row.security for row in offers):
+            return False
+        if any(version not in one.held_once for own in histories for one in own.regressions_by(version)):
+            return True
+        is_likely = any(version in own.accused and version not in own.candidates for own in histories)
+        return is_likely and {row.security for row in offers} == {False}
 
     def _may_be_fixed(self, place: Place, version: Version) -> bool:
         """Return whether a version has failed only in groups of which a target is now offered a newer member."""

@@ -87,7 +87,9 @@ def _of_packages(suspects: Suspects, place: Place, spec: PatchSpec) -> list[Hold
     versions = suspects.packages(place)
     own = suspects.of(place)
     # A patch that asks only for a held package is refused, and would so never have had its one run without it.
-    asked = {one for one in suspects.held_once.difference(own.held) if first_match(one[0], spec.only)}
+    # After a failed patch the refusal stands, or a batch would break one target after the other.
+    once = suspects.held_once & suspects.regressed
+    asked = {one for one in once.difference(own.held) if first_match(one[0], spec.only)}
     versions = [version for version in versions if version not in asked]
     if spec.repair and own.is_half_installed:  # the guest has that version already, and is to finish with it
         versions = [version for version in versions if version not in own.search.held]

@@ -27,7 +27,7 @@ MARGIN = timedelta(hours=2)
 
 @dataclass(frozen=True, kw_only=True)
 class Period:
-    """The last patch of a target that has changed it and has passed its health check."""
+    """The last patch of a target that has had a health check, and whose updates have stayed."""
 
     patch_id: str
     patched_at: datetime

@@ -19,18 +19,17 @@ from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.shortening import shortened
-from nanny_ops.protocol.verdict import DOWN
 
 #: Characters of the reason why a check has failed.
 MAX_REASON = 300
 
 
 def after_result(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
-    """Begin the period of a patch that has passed, or store what a regression check has found."""
+    """Begin the period of a patch whose updates stay, or store what a regression check has found."""
     spec, place = order.request_as(PatchSpec), status_update.place(tx, order)
     if spec.regression_check is not None:
         _after_check(tx, order, report, now)
-    if spec.mode == "apply" and report is not None and _has_passed_check(tx, order, report):
+    if spec.mode == "apply" and report is not None and _is_to_be_watched(tx, order, report):
         _begin(tx, order, now)
     # A rollout turns a patch into a dry run if all its updates are held.
     if (spec.mode == "apply" or spec.held_back) and not step_end.was_prevented(patch_verdict.end_of(tx, order)):
@@ -67,11 +66,9 @@ def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
         news.announce(tx, order.team_id, now)
 
 
-def _has_passed_check(tx: Tx, patch: StoredOrder, report: PatchReport) -> bool:
+def _is_to_be_watched(tx: Tx, patch: StoredOrder, report: PatchReport) -> bool:
     verdict = patch_verdict.of(patch)
     if report.watch is None or report.rolled_back or not verdict.changed:
-        return False
-    if verdict.level in DOWN and verdict.level != "unknown":  # a later check may clear a doubt
         return False
     agent = agent_store.find(tx, patch.agent_id)
     return agent is not None and REGRESSION_CHECK in agent.features

@@ -36,7 +36,7 @@ from nanny_ops.protocol.patch_report import RemainingPackage, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
-from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, TargetVerdict
+from nanny_ops.protocol.verdict import DOWN, LEVELS, PASSED, Breakage, TargetVerdict
 from nanny_ops.protocol.views.upkeep import UpkeepRow
 
 #: The status of an item for a warning, where the words of its code do not fit one target.
@@ -321,7 +321,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
         status=item.result if status == "failed" else status,
         advice=" ".join(filter(None, advice)),
         headlines=len(first) if verdict.breakage else 0,
-        suspect=verdict.breakage.suspect if verdict.breakage else "",
+        suspect=told.cause if verdict.level in DOWN else (verdict.breakage or Breakage()).suspect,
     )
 
 

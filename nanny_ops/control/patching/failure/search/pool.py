@@ -42,6 +42,11 @@ class Pool:
         """Return its versions, the likeliest first."""
         return _joined(self.sources)
 
+    def sources_of(self, versions: Iterable[Version]) -> list[Source]:
+        """Return the sources of some versions, in the order of those."""
+        places = {version: place for place, source in enumerate(self.sources) for version in source}
+        return [self.sources[place] for place in dict.fromkeys(places[one] for one in versions if one in places)]
+
     def is_within(self, other: Self) -> bool:
         """Return whether another pool has all its versions, so that one cause explains both failures."""
         return set(self.versions) <= set(other.versions)

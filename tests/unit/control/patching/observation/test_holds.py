@@ -20,44 +20,42 @@ def left_by_patch(sim: ObservedFleet) -> list[str]:
     return sim.pending().get("blog", [])
 
 
-@pytest.mark.parametrize(("package", "by_strangers"), [("tool", True), ("libssl", False)])
-def test_a_likely_suspect_is_held_until_the_symptom_ends(sim: ObservedFleet, package: str, by_strangers: bool) -> None:
+def test_an_ordinary_likely_suspect_is_held_until_the_symptom_ends(sim: ObservedFleet) -> None:
     sim.order("wiki", ["apply"])  # that it runs well there clears nothing
-    found = sim.symptom("shop", package, strangers_can_cause=by_strangers)
+    found = sim.symptom("shop", "tool")
     sim.sees("shop", found)
-    assert [left_by_patch(sim), left_by_patch(sim)] == [[package], [package]]
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["tool"], ["tool"]]
     sim.sees("shop", replace(found, state="ended"))
     assert left_by_patch(sim) == []
 
 
 @pytest.mark.safeguard
 def test_strangers_keep_a_security_fix_from_another_guest_for_one_run_only(sim: ObservedFleet) -> None:
-    sim.sees("shop", sim.symptom("shop", "libssl", strangers_can_cause=True))
+    sim.sees("shop", sim.symptom("shop", "libssl"))
     assert left_by_patch(sim) == ["libssl"]
     sim.publish("libssl")
     sim.order("shop", ["apply"])
-    sim.sees("shop", sim.symptom("shop", "libssl", strangers_can_cause=True, key="another request"))
+    sim.sees("shop", sim.symptom("shop", "libssl", key="another request"))
     assert left_by_patch(sim) == []
     assert not sim.history("blog").is_open
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize(("by_strangers", "left"), [(True, []), (False, ["libssl", "tool"])])
-def test_strangers_cannot_hold_what_a_security_fix_needs(sim: ObservedFleet, by_strangers: bool, left: list) -> None:
+def test_strangers_cannot_hold_what_a_security_fix_needs(sim: ObservedFleet) -> None:
     sim.guests["blog"].needs["libssl"] = "tool"
-    sim.sees("shop", sim.symptom("shop", "tool", strangers_can_cause=by_strangers))
-    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl", "tool"], left]
+    sim.sees("shop", sim.symptom("shop", "tool"))
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl", "tool"], []]
 
 
 def test_an_update_counts_as_a_security_fix_if_it_is_one_for_any_guest(sim: ObservedFleet) -> None:
     sim.order("blog", ["dry-run"])
     sim.database.write_now(lambda tx: tx.connection.execute(packages.update().values(security=True)))
-    sim.sees("shop", sim.symptom("shop", "tool", strangers_can_cause=True))
+    sim.sees("shop", sim.symptom("shop", "tool"))
     assert [left_by_patch(sim), left_by_patch(sim)] == [["tool"], []]
 
 
 def test_strangers_cannot_have_a_patch_refused_that_names_a_security_fix(sim: ObservedFleet) -> None:
-    sim.sees("shop", sim.symptom("shop", "libssl", strangers_can_cause=True))
+    sim.sees("shop", sim.symptom("shop", "libssl"))
     sim.order("blog", ["dry-run"])
     sim.call(order_service.place, "patch", PatchRequest(agent_id="pve2", vmid=101, mode="apply", only=["libssl"]), "")
     sim.run(90)
@@ -90,7 +88,7 @@ def test_the_hold_is_in_plan_and_list_and_stays_released(sim: ObservedFleet) -> 
 def test_a_schedule_patches_the_guest_and_its_partner_and_reports_a_hold_of_one_run(sim: ObservedFleet) -> None:
     for name in ("shop", "blog"):
         sim.report(name, tags="service-web")
-    sim.sees("shop", sim.symptom("shop", "libssl", strangers_can_cause=True))
+    sim.sees("shop", sim.symptom("shop", "libssl"))
     sim.publish("shop-app")
     sim.schedule()
     report = sim.night()
@@ -113,3 +111,33 @@ def test_a_later_ring_leaves_the_suspect_that_the_check_after_a_bake_time_finds(
     assert sim.get(key).state == "completed"
     assert sim.pending() == {"blog": ["tool"], "wiki": ["tool"]}
     assert [mail["type"] for mail in sim.mails()].count("regression.found") == 1
+
+
+@pytest.mark.safeguard
+def test_a_fix_that_has_waited_for_a_suspect_is_not_delayed_again_as_a_suspect(sim: ObservedFleet) -> None:
+    sim.guests["blog"].needs["libssl"] = "tool"
+    sim.sees("shop", sim.symptom("shop", "tool"))
+    assert left_by_patch(sim) == ["libssl", "tool"]
+    sim.sees("shop", sim.symptom("shop", "libssl", key="another request"))
+    assert left_by_patch(sim) == []
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("package", "state", "runs"), [("libssl", "needs_repair", 1), ("libssl", "works", 2), ("tool", "needs_repair", 2)]
+)
+def test_after_a_failed_patch_only_a_rollback_keeps_a_fix_back_for_longer(
+    sim: ObservedFleet, package: str, state: str, runs: int
+) -> None:
+    sim.next_state = state
+    sim.publish(package, breaks=("shop",))
+    sim.order("shop")
+    sim.next_state = "works"
+    assert [*left_by_patch(sim), *left_by_patch(sim)] == [package] * runs
+
+
+def test_a_later_damage_takes_no_proof_from_an_earlier_suspect(sim: ObservedFleet) -> None:
+    sim.publish("libssl", breaks=("shop",))
+    sim.order("shop")
+    sim.leave("shop", "needs_repair")
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], ["libssl"]]
