@@ -41,7 +41,9 @@ class DowngradeChoice(RecentUpdate):
 
     #: The services and jobs that use it.
     services: list[str] = field(default_factory=list)
+    #: Whether it may have caused a symptom, and whether evidence sets it apart from the other suspects.
     is_suspect: bool = False
+    is_likely: bool = False
     #: Whether it is a security fix; null if neither its repository nor an advisory says.
     security: bool | None = None
     #: The CVEs that its downgrade reopens, the exploited ones first; empty without advisories.
@@ -80,6 +82,8 @@ class DowngradePlan:
     notes: list[str] = field(default_factory=list)
     #: Why the request would be refused, and what to do instead; empty if it would not.
     refusal: str = ""
+    #: For a mere list, the downgrade or the search that the target's story offers; empty if that offers neither.
+    way_back: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -54,5 +54,5 @@ class FleetOverview:
     history: str = ""
     #: How many of the failed ``orders`` are patches that were rolled back, as the tries of a good night are.
     rolled_back: int = 0
-    #: A line for each guest or host with a new kind of error since a patch, which may be harmless.
+    #: A line for each guest or host with a new symptom since a patch for which no update is blamed.
     weak_symptoms: list[str] = field(default_factory=list)

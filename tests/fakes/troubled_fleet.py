@@ -68,7 +68,11 @@ class TroubledFleet(PackagedFleet):
             text="The job export.service fails.",
             before="It had succeeded 7 times.",
             quote=LOG_LINE,
-            suspects=[SuspectedUpdate(name=one, version=str(has[one]), why="unit", patch_id=patch) for one in packages],
+            is_defect=False,
+            suspects=[
+                SuspectedUpdate(name=one, source=one, version=str(has[one]), why="unit", patch_id=patch)
+                for one in packages
+            ],
         )
         return replace(found, **fields)
 

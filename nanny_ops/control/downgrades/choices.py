@@ -9,7 +9,6 @@ from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.patching.failure import failure_history, regressions
-from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol import downgrade
@@ -23,7 +22,8 @@ Users = dict[str, int]
 
 def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[DowngradeChoice]:
     """Return the updates: suspects, then those that services use, the newest and closest first, then the others."""
-    suspects, users = _suspects(tx, machine), _users(tx, machine.updates)
+    likely, possible = _suspects(tx, machine)
+    suspects, users = [*likely, *possible], _users(tx, machine.updates)
     older = {
         bare_name(one.name): one.old_version for update in machine.updates for one in update.packages if one.old_version
     }
@@ -39,6 +39,7 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
             **vars(update),
             services=sorted(used, key=used.__getitem__),
             is_suspect=suspicion < len(suspects),
+            is_likely=suspicion < len(likely),
             security=bool(findings) or _is_security(update),
             cves=[one.cve for one in findings],
             exploited=[one.cve for one in findings if one.exploited],
@@ -51,11 +52,16 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
     return [choice for _, choice in sorted(ranked, key=lambda pair: pair[0])]
 
 
-def _suspects(tx: Tx, machine: Machine) -> list[str]:
-    search = failure_history.of(machine.status).search
-    symptoms = [one.symptom for one in regressions.open_at(tx, machine.place)]
-    of_the_night = [name for name, _ in (*search.blamed, *search.guessed)]
-    return [*of_the_night, *(one.name for symptom in symptoms for one in symptom.suspects if one.why != NEIGHBOUR)]
+def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
+    """Return the likely packages and the possible ones; those of a suspicion count only without a worse fault."""
+    own, known = failure_history.of(machine.status), regressions.open_at(tx, machine.place)
+    likely, possible = (list(own.likely), own.candidates or own.search.guessed) if own.damage else ([], [])
+    if own.damage or any(one.is_regression for one in known):
+        known = [one for one in known if one.is_regression]
+    for one in known:
+        likely += one.likely
+        possible += one.suspects
+    return [name for name, _ in likely], [name for name, _ in possible]
 
 
 def _users(tx: Tx, updates: Sequence[RecentUpdate]) -> defaultdict[str, Users]:

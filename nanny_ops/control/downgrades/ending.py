@@ -40,7 +40,7 @@ def summary(progress: Progress, result: str) -> str:
 
 
 def unseen(machine: Machine, progress: Progress) -> str:
-    """Return the result for a target on which checks have seen no fault, or only new error lines."""
+    """Return the result for a target on which checks have seen no fault for which an update is suspected."""
     if not progress.downgraded:
         return "None of these updates is installed."
     again = downgrade_offer.reinstall_command(machine.named, progress.downgraded)

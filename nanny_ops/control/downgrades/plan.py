@@ -14,7 +14,7 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import hold, options
-from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
+from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates, story
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
@@ -45,7 +45,7 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
     updates = choices.of(tx, machine, now, allow_vendor=request.allow_vendor)
     listed = DowngradePlan(name=machine.name, updates=updates, symptoms=list(symptoms.known(tx, machine).values()))
     if not (request.packages or request.search):
-        return replace(listed, notes=_next_steps(machine, listed))
+        return replace(listed, notes=_next_steps(machine, listed), way_back=_way_back(tx, machine))
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
@@ -165,6 +165,13 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
         way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
     kept = "Data and all other updates stay. The services that use these packages are restarted."
     return [kept, way_back, ending.HELD]
+
+
+def _way_back(tx: Tx, machine: Machine) -> str:
+    if not failure_history.of(machine.status).is_open:
+        return ""
+    told = story.at(tx, machine.agent.team_id, machine.place).story
+    return told.way_back if told and told.way_back.startswith(downgrade_offer.command(machine.named)) else ""
 
 
 def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:

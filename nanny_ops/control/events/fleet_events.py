@@ -44,7 +44,7 @@ KINDS: dict[str, str] = {
     "security.waiting": "checks have found new security fixes; their numbers, packages and targets",
     "downgrade.ended": "a downgrade or its search has ended; the packages, and whether the symptom has ended",
     "updates.undone": "an admin has rolled back what a patch had installed; the versions, and whether they are held",
-    "regression.found": "something fails after a patch that had passed; count, names, likely packages, and the story",
+    "regression.found": "something fails days after a patch; level, count, names, likely packages, and the story",
     "restart.needed": "a host or guest needs a restart after an update; reason, and the order that reported it",
     "restart.settled": "a host or guest does not need a restart any more",
     "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",

@@ -77,7 +77,7 @@ def find(tx: Tx, person: Person, history: History, holds: ChosenHolds, now: date
         if other is None or other.tone == "ok" or (last and last.is_flawless and other.at == last.at):
             found[undone.machine.id] = _of_undone(undone)
     for key, today in story.by_id(tx, person.teams).items():
-        if today.story and today.condition.needs_attention and (machine := history.machines.by_id.get(key)):
+        if today.story and today.needs_attention and (machine := history.machines.by_id.get(key)):
             found[key] = _of_story(machine, today, today.story, found.get(key))
     excluded = left_alone.excluded(tx, person.teams, now)
     return {key: state for key, state in found.items() if state.condition.has_fault or key not in excluded}
@@ -148,10 +148,10 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     own, path = today.condition, f"/console/orders/{told.order_id}"
     state = State(
         machine=machine,
-        tone="bad",
-        title=f"{machine.name} {own.words}"
-        if own.state in {"needs_repair", "regressed"}
-        else f"{machine.name}: {own.words}",
+        tone="warn" if today.has_suspicion else "bad",
+        title=f"{machine.name}: {own.words}"
+        if own.state in {"given_up", "unknown"}
+        else f"{machine.name} {today.words}",
         lines=[wording.line(line, wording.LONG_LINE) for line in told.facts()],
         advice=told.next_step,
         path=machine.path,
@@ -163,8 +163,12 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
         return state
     if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
         return replace(last, tone="bad", title=state.title, causes=state.causes, condition=own)
-    if own.state == "regressed" and last.tone == "bad":  # the failure of a later patch is another matter
+    # The failure of a later patch is another matter.
+    if (own.state == "regressed" or today.has_suspicion) and last.tone == "bad":
         state = replace(
-            state, lines=[*state.lines, f"Also {last.title}.", *last.lines], causes=state.causes | last.causes
+            state,
+            tone="bad",
+            lines=[*state.lines, f"Also {last.title}.", *last.lines],
+            causes=state.causes | last.causes,
         )
     return replace(state, parent_id=last.parent_id, fixes=last.fixes)

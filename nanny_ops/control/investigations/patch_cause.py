@@ -7,26 +7,34 @@ from nanny_ops.control.investigations import trigger
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.failure import story
-from nanny_ops.protocol.condition import Condition, Story
+from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
 from nanny_ops.protocol.logic.opinion import statement
 from nanny_ops.protocol.logic.timeline import plan_of, with_timeline
 
 RULE = "failed-patch"
+#: The rule with which the node judges whether a regression is the subject of the question.
+_OF_NODE = "regression-after-patch"
+_ANOTHER_MATTER = "This may be another matter; 'nanny-ops status' has its next step."
 
 
 def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
-    """Return a diagnosis whose first cause is the story of a loss or a regression; of other trouble it is a lead.
+    """Return a diagnosis whose first cause is the story of a loss or a likely update; of other trouble it is a lead.
 
     Automatic investigations get neither, since their message would repeat that of the patch.
     """
     if order.created_by in {trigger.SCHEDULE, trigger.FAILED_PATCH}:
         return diagnosis
     target = story.at(tx, order.team_id, status_update.place(tx, order))
-    if target.story is None or not target.condition.needs_attention:
+    if target.story is None or not target.needs_attention:
         return diagnosis
-    cause = _cause(target.condition, target.story)
-    if target.condition.state not in {"needs_repair", "regressed"}:
+    cause = _cause(target.words, target.story)
+    is_cause = target.condition.state == "needs_repair"
+    if target.has_likely_update and _is_about_other_trouble(diagnosis):
+        cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER)])
+    elif target.has_likely_update:
+        is_cause = not target.has_suspicion
+    if not is_cause:
         return replace(diagnosis, leads=[replace(cause, confidence="Low"), *diagnosis.leads])
     others, plan = statement(diagnosis), target.story.next_step
     if diagnosis.causes:
@@ -41,10 +49,16 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
     return with_timeline(diagnosis, [])
 
 
-def _cause(condition: Condition, failure: Story) -> Cause:
+def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:
+    if diagnosis.causes:
+        return all(one.rule != _OF_NODE for one in diagnosis.causes)
+    return any(one.rule == _OF_NODE for one in diagnosis.leads)
+
+
+def _cause(words: str, failure: Story) -> Cause:
     return Cause(
         rule=RULE,
-        title=f"{condition.words.capitalize()} after a patch: {failure.gist()} {failure.cause}".strip(),
+        title=f"{words.capitalize()} after a patch: {failure.gist()} {failure.cause}".strip(),
         confidence="Medium",  # somebody may have repaired it since its last check
         evidence=failure.facts(),
         plan=[PlanStep(text=failure.next_step)],

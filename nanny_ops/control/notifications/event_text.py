@@ -370,12 +370,13 @@ def _regression(record: Record, zone: tzinfo | None) -> Text:
     detail = msgspec.convert(record["detail"], news.Detail)
     first, *others = detail.names
     lines = [*detail.story.facts(), *_BEFORE_CHOICE.split(detail.story.next_step)]
-    title = f"{first} has a regression"
+    has, have = ("has", "have") if detail.level == "regression" else ("may have", "may have")
+    title = f"{first} {has} a regression"
     if others:
-        title = f"{first} and {counted(detail.count - 1, 'other')} have a regression"
+        title = f"{first} and {counted(detail.count - 1, 'other')} {have} a regression"
         lines[0] = f"{first}: {lines[0]}"
         lines.append(f"Also affected: {with_rest(others, detail.count - 1)}. 'nanny-ops guest show' has each story.")
-    if detail.packages:
+    if detail.packages and (detail.level == "regression" or not others):  # suspicions need not share an update
         title += f", likely from {join_names([package.partition(' ')[0] for package in detail.packages])}"
     return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record), len(lines))
 

@@ -124,7 +124,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
         today = stories.get(target.place, story.SOUND)
-        if request.by_hand and not (today.condition.has_fault or own.undone):
+        if request.by_hand and not (today.condition.has_fault or today.has_suspicion or own.undone):
             continue  # its own line names what it has left
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
@@ -143,10 +143,8 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
             found.damaged.add(key)
             found.losses[key] = _of_story(target.name, today.condition.words, today.story)
-        elif today.story and today.condition.state == "regressed":
-            found.losses[key] = replace(
-                _of_story(target.name, today.condition.words, today.story), tone="warn", headlines=1
-            )
+        elif today.story and (today.condition.state == "regressed" or today.has_suspicion):
+            found.losses[key] = replace(_of_story(target.name, today.words, today.story), tone="warn", headlines=1)
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:

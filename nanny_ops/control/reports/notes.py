@@ -21,6 +21,7 @@ SENTENCES = {
     "unproven": "The rehearsal proves nothing about {names}.",
     "checked": "Its services ran and answered after the patch.",
     "observed": "It is watched for regressions for a week.",
+    "unwatched": "{names}",
     "only_running": "Only seen running, not asked: {names}.",
     "rechecked": "Its services were checked again before this report.",
     "not_rechecked": "Its services were not checked again before this report.",

@@ -1,4 +1,4 @@
-"""What a report says of regression checks: which targets get them, weak symptoms, and what could not be read."""
+"""What a report says of regression checks: which targets get them, their notes, and what could not be read."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -13,25 +13,28 @@ from nanny_ops.protocol.text.plural import first_of
 
 def marked(tx: Tx, team_id: str, targets: Sequence[ReportTarget]) -> list[ReportTarget]:
     """Return the targets, with the fact ``observed`` on those whose observation period has begun with this work."""
-    begun = {stored["patch_id"] for team, _, stored in observation_store.periods(tx) if team == team_id}
+    begun = observation_store.unwatched(tx, team_id)
     found = []
     for target in targets:
         search = target.verdict.search if target.verdict else None
         patches = [target.order_id, *(one.order_id for one in (search.kept if search else ()))]
-        found.append(_observed(target) if "checked" in target.facts and begun.intersection(patches) else target)
+        patch = next((key for key in patches if key in begun), None)
+        found.append(_observed(target, begun[patch]) if patch and "checked" in target.facts else target)
     return found
 
 
-def _observed(target: ReportTarget) -> ReportTarget:
+def _observed(target: ReportTarget, unwatched: list[str]) -> ReportTarget:
     facts = target.facts | {"observed": []}
+    if unwatched:
+        facts["unwatched"] = [" ".join(unwatched)]
     facts = {kind: facts[kind] for kind in notes.SENTENCES if kind in facts}
     return replace(target, facts=facts, notes=notes.sentences(facts))
 
 
 def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
-    """Yield an item for each of the first few targets with a weak symptom."""
+    """Yield an item for each of the first few targets with a note."""
     lines = story.weak_symptoms(tx, [team_id])
-    yield from (ReportItem(name=f"Perhaps harmless, on {line}") for line in lines[: notes.NAMED])
+    yield from (ReportItem(name=f"Not put down to an update, on {line}") for line in lines[: notes.NAMED])
     if others := lines[notes.NAMED :]:
         yield ReportItem(name=f"'nanny-ops status' has the new errors of {len(others):,} more")
 

@@ -12,7 +12,7 @@ from nanny_ops.protocol.text.plural import counted, first_of
 HEADING = "Patched"
 CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
 #: Facts of a patch that went as planned; the brief form counts protection and checks, and omits the others.
-_ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "observed", "rechecked", "restarted"})
+_ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "observed", "unwatched", "rechecked", "restarted"})
 
 
 def section(targets: Sequence[ReportTarget]) -> ReportSection:
@@ -94,9 +94,18 @@ def _checks(targets: Sequence[ReportTarget]) -> str:
 
 def _observation(targets: Sequence[ReportTarget]) -> str:
     observed = sum("observed" in item.facts for item in targets)
-    if observed == len(targets):
-        return "They are watched for a week."
-    return f"They are watched for a week on {observed:,} of {len(targets):,}." if observed else ""
+    if not observed:
+        return ""
+    where = "" if observed == len(targets) else f" on {observed:,} of {len(targets):,}"
+    return f"They are watched for a week{where}.{_unwatched(targets)}"
+
+
+def _unwatched(targets: Sequence[ReportTarget]) -> str:
+    """Return the most frequent limit of the watch; the full report has those of each target."""
+    limits = _most_frequent(text for item in targets for text in item.facts.get("unwatched", ()))
+    if not limits:
+        return ""
+    return f" On {names_of([item for item in targets if limits[0] in item.facts.get('unwatched', ())])}: {limits[0]}"
 
 
 def _by_count(lists: Iterable[Sequence[str]]) -> list[str]:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from nanny_ops.diagnosis import blame_words
+from nanny_ops.diagnosis.blame import Blame, judge
 from nanny_ops.diagnosis.measure import Probe, Seconds
 from nanny_ops.diagnosis.sources.question_focus import focus, is_named
 from nanny_ops.diagnosis.sources.recent_patches import recent_patches
@@ -11,7 +13,6 @@ from nanny_ops.diagnosis.survey import Survey, optional
 from nanny_ops.diagnosis.suspected_changes import troubled_units
 from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.plural import first_of
-from nanny_ops.protocol.verdict import CERTAINTY
 
 SUBJECT = "recent patches"
 MAX_NAMED = 5
@@ -21,7 +22,7 @@ _PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]*")
 
 @dataclass(kw_only=True)
 class PatchRegression:
-    """A symptom of the regression check, with its likeliest update; ``why`` is as in ``Suspect``."""
+    """A symptom of the regression check, for which an update is suspected."""
 
     unit: str
     symptom: str
@@ -29,14 +30,15 @@ class PatchRegression:
     error: str
     change: str
     age: Seconds | None
-    why: str
-    certainty: str
-    others: str
+    #: The sentences on the update and on the evidence.
+    cause: str
+    is_likely: bool
     later_changes: str
-    #: The command that takes the update back; empty if there is none.
+    #: The command that takes the likely update back, or else searches; empty if the question is about something else.
     command: str
+    is_package: bool
     named: bool
-    #: It is firm, was seen just now, can explain the question, and no later change competes with the update.
+    #: It has a likely update, was seen just now, and is the subject of the question.
     fits: bool
 
 
@@ -57,33 +59,33 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
     for reason in recent.unread:
         survey.skip(reason)
     for found in recent.regressions:
-        suspects = [one for one in found.suspects if one.is_installed]
-        if found.state != FAILS or not suspects:
+        blame = judge(found)
+        if found.state != FAILS or not blame.suspects:
             continue
-        first, named = suspects[0], _is_asked(survey, found)
-        is_firm = (
-            found.key in recent.current and not found.later_changes and (first.why == "named" or not found.is_weak)
-        )
+        first = (blame.likely or blame.suspects)[0]
         earlier = f" from {first.old_version}" if first.old_version else ""
+        update = f"the update of {first.name}{earlier} to {first.version or 'another version'}"
+        is_package, is_meant = bool(_PACKAGE.fullmatch(first.name)), _is_meant(survey, found, blame)
+        command = f"{_command(survey)} {first.name if blame.likely else '--search'}"
         yield PatchRegression(
             unit=found.service,
             symptom=found.text.rstrip("."),
             before=found.before.rstrip("."),
             error=found.quote,
-            change=f"the update of {first.name}{earlier} to {first.version or 'another version'}",
+            change=update if blame.likely else "a patch",
             age=next((patch.age for patch in recent.patches if patch.id == first.patch_id), None),
-            why=first.why,
-            certainty=CERTAINTY.get(first.why, "possible"),
-            others=_listed([one.name for one in suspects[1:]]),
+            cause=blame_words.cause(blame).rstrip("."),
+            is_likely=bool(blame.likely),
             later_changes=_listed([one.name for one in found.later_changes]),
-            command=f"{_command(survey)} {first.name}" if _PACKAGE.fullmatch(first.name) else "",
-            named=named,
-            fits=is_firm and (named or (focus(survey).open and not found.is_weak)),
+            command=command if is_package and is_meant else "",
+            is_package=is_package,
+            named=_is_asked(survey, found),
+            fits=bool(blame.likely) and is_meant and found.key in recent.current,
         )
 
 
 def used_updates(survey: Survey) -> Iterator[UsedUpdates]:
-    """Measure the services that fail or are asked about; a question about none stands for all that run."""
+    """Measure the services without a judged symptom that fail or are asked about, or else all that run."""
     patches = recent_patches(survey).patches
     if not patches:
         return
@@ -93,7 +95,8 @@ def used_updates(survey: Survey) -> Iterator[UsedUpdates]:
     if not affected and focus(survey).open:
         by_count = sorted((user for _, user in users if not user.is_job), key=lambda user: -len(user.packages))
         affected = [user.service for user in by_count]
-    for service in dict.fromkeys(affected):
+    judged = {one.service for one in recent_patches(survey).regressions if one.state == FAILS}
+    for service in dict.fromkeys(name for name in affected if name not in judged):
         own = [(patch, user) for patch, user in users if user.service == service]
         yield UsedUpdates(
             unit=service,
@@ -102,6 +105,15 @@ def used_updates(survey: Survey) -> Iterator[UsedUpdates]:
             command=_command(survey),
             named=is_named(survey, service),
         )
+
+
+def _is_meant(survey: Survey, found: Regression, blame: Blame) -> bool:
+    """Return whether the question is about a symptom. While another service is down, it may be about that instead."""
+    troubled = optional(troubled_units, survey) or {}
+    down = [unit for unit, fails in troubled.items() if fails]
+    if down and found.service not in down:
+        return _is_asked(survey, found) and not any(is_named(survey, unit) for unit in down)
+    return _is_asked(survey, found) or (focus(survey).open and blame.level == "regression")
 
 
 def _is_asked(survey: Survey, found: Regression) -> bool:

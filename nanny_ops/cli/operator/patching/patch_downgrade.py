@@ -102,14 +102,21 @@ def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
         title = f"Recent updates of {plan.name}: suspects first, then those that services use"
         show([_row(one) for one in plan.updates], COLUMNS, as_json=False, title=printable(title))
     print_lines(plan.notes)
-    if first := next((one for one in plan.updates if not one.refusal), None):
-        print_lines([f"To take one back: nanny-ops patch downgrade {shlex.join([*target, first.source])}"])
-        if plan.symptoms:
-            print_lines([f"To try them in turn: nanny-ops patch downgrade {shlex.join(target)} --search"])
+    if all(one.refusal for one in plan.updates):
+        return
+    command = f"nanny-ops patch downgrade {shlex.join(target)}"
+    if plan.way_back.endswith(" --search"):
+        print_lines([f"To try them in turn: {plan.way_back}"])
+        return
+    print_lines([f"To take one back: {plan.way_back or f'{command} UPDATE'}"])
+    if plan.symptoms:
+        print_lines([f"To try them in turn: {command} --search"])
 
 
 def _row(update: DowngradeChoice) -> dict[str, str]:
-    details = ["Suspect."] if update.is_suspect else []
+    details = []
+    if update.is_suspect:
+        details.append("Likely cause." if update.is_likely else "Possible cause.")
     if update.security:
         details.append(f"Fixes {counted(len(update.cves), 'CVE')}." if update.cves else "Security fix.")
     return {

@@ -27,10 +27,13 @@ from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
 from nanny_ops.client import Client
+from nanny_ops.diagnosis import blame_words
+from nanny_ops.diagnosis.blame import judge
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
-from nanny_ops.protocol.logic import careful, plan_words, weak_symptom
+from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
+from nanny_ops.protocol.regression import FAILS, RegressionCheck
 from nanny_ops.protocol.rollout import MAX_TARGETS, SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
 
 DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the probes."}
@@ -327,14 +330,25 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
             patch_result.show_ending(_ending(_label(targets, one), one, order))
             if one.condition and one.condition.state == "regressed":
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
-            elif order and order.report and order.report.regression_check:
-                line = weak_symptom.line(order.report.regression_check.regressions, shlex.quote(one.name))
-                print_lines([f"Perhaps harmless: {line}"] if line else [], err=True)
+            if order and order.report and order.report.regression_check:
+                print_lines(_lesser_findings(order.report.regression_check), err=True)
     elif len(targets) == 1:
         show_one(rows[0], as_json=True)
     else:
         show(rows, {}, as_json=True)
     return max(_worst_code(one, order, fail_on) for one, order in results)
+
+
+def _lesser_findings(check: RegressionCheck) -> list[str]:
+    """Return the first suspicion and the first note of a check without a regression, and the parts it cannot see."""
+    first = {judge(one).level: one for one in reversed(check.regressions) if one.state == FAILS}
+    lines = []
+    if "regression" not in first:
+        if "suspicion" in first:
+            lines.append(f"It may have a regression: {blame_words.line(first['suspicion'])}")
+        if "note" in first:
+            lines.append(f"Not put down to an update: {blame_words.line(first['note'])}")
+    return [*lines, *check.unwatched]
 
 
 def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: bool) -> list[str]:

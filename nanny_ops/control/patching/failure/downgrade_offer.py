@@ -13,7 +13,7 @@ from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
+from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.control.patching.failure.recent_updates import Downgraded
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
@@ -51,16 +51,16 @@ def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
     """Return the offer for an open regression; after a downgrade, none until the symptom has shown again."""
     symptom = known.symptom
-    suspects = [one.name for one in symptom.suspects if one.is_installed and one.why != NEIGHBOUR]
+    likely = [one.name for one in known.blame.likely if one.is_installed]
     done = _downgraded_since(tx, place, known.since)
     if not done:
-        return of(tx, place, named, suspects, known.since)
+        return of(tx, place, named, likely, known.since)
     if known.last_seen_at < done[-1].at or not has_failed_since(symptom, done[-1].at):
         return Offer(
             f"Whether the downgrade of {_sources(done)} has ended this is not known yet; a later check will tell."
         )
     again = reinstall_command(named, [one.update for one in done])
-    further = of(tx, place, named, suspects, known.since)
+    further = of(tx, place, named, likely, known.since)
     text = f"The downgrade of {_sources(done)} has not ended this; '{again}' undoes it. {further.text}"
     return Offer(text.strip(), further.command)
 
@@ -78,7 +78,8 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
 def ended(own: FailureHistory) -> str:
     """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
     downgraded = set(own.downgraded).intersection(own.undone)
-    over = [one for one in own.regressions if not (one.symptom.is_open or one.symptom.is_weak)]
+    over = [one for one in own.regressions if not (one.symptom.is_open or one.is_note)]
+    over = [one for one in over if one.symptom.signal != ERROR_LINE]  # its node closes that like a crash
     if signals := {one.symptom.signal for one in over if downgraded.intersection(one.suspects)}:
         return (
             "No crash was seen since a downgrade." if CRASH in signals else "The symptom has ended after a downgrade."

@@ -136,14 +136,17 @@ class FailureHistory:
     @property
     def regression(self) -> KnownRegression | None:
         """Return the first regression that needs attention."""
-        return next((one for one in self.regressions if one.needs_attention), None)
+        return next((one for one in self.regressions if one.needs_attention and one.is_regression), None)
+
+    @property
+    def first_symptom(self) -> KnownRegression | None:
+        """Return that regression, or else the first suspicion."""
+        return self.regression or next((one for one in self.regressions if one.needs_attention), None)
 
     @property
     def unannounced(self) -> list[KnownRegression]:
-        """Return the regressions that are news. Those of a target that needs repair are, if they outlast the repair."""
-        if self.damage is not None:
-            return []
-        found = [one for one in self.regressions if one.needs_attention and one.announced_at is None]
+        """Return the regressions and suspicions that are news; after a repair, only those that have outlasted it."""
+        found = [one for one in self.regressions if one.announced_at is None and one.needs_attention]
         return [one for one in found if one.last_seen_at >= self.restored_at]
 
     def regressions_by(self, version: Version) -> list[KnownRegression]:
@@ -454,10 +457,14 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
     """Record an admin's word that a target needs no repair. That does not clear its suspects for the other targets."""
     status = patch_status_store.find(tx, *place)
     own = of(status)
-    if status is not None and own.regression is not None:
-        symptom = own.regression.symptom
+    if status is not None and own.first_symptom is not None:
+        symptom = own.first_symptom.symptom
         audit.note(tx, "patch.accept_loss", symptom.patch_id, now, status.team_id, name=own.name, loss=symptom.text)
-        kept = [replace(one, is_accepted=True) if one.needs_attention else one for one in own.regressions]
+    if status is not None and own.regressions:
+        kept = [
+            replace(one, is_accepted=True) if one.needs_attention or one.is_of_damage else one
+            for one in own.regressions
+        ]
         own = replace(own, regressions=kept)
         put(tx, status, own)
     if status is None or (damage := own.damage or own.loss) is None:

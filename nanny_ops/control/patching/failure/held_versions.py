@@ -6,12 +6,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.diagnosis.blame_words import one_of
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import Proof
-from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import is_application, spelled_out
 
-NAMED_SUSPECTS = 6
 _CAUSES: dict[Proof, str] = {
     "guest": "The cause is {}, proven by tries on the guest.",
     "clone": "The cause is {}, proven on a clone.",
@@ -97,15 +96,6 @@ def causes(proofs: Mapping[Version, Proof]) -> Iterator[str]:
 def cause(versions: Iterable[Version], how: Proof) -> str:
     """Return the sentence on how sure it is that these versions have broken a target."""
     return _CAUSES[how].format(describe(versions))
-
-
-def one_of(versions: Sequence[Version], *, is_certain: bool = True) -> str:
-    """Return the sentence on suspects of which none stands out; it ``is_certain`` if the patch is to blame."""
-    names = [f"{spelled_out(name)} {short(version)}".strip() for name, version in versions]
-    if len(names) == 1:
-        return f"If an update is the cause, it is {names[0]}."
-    start = "It is" if is_certain else "If an update is the cause, it is"
-    return f"{start} one of these: {first_of(names, NAMED_SUSPECTS)}."
 
 
 def guess(own: FailureHistory) -> str:

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Sequence
 
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import NEIGHBOUR, KnownRegression
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.support.name_list import join_names
+from nanny_ops.diagnosis import blame_words
 from nanny_ops.protocol.condition import Story
-from nanny_ops.protocol.regression import OF_THE_WEB, UNUSED, LaterChange, Regression
+from nanny_ops.protocol.regression import FAILS, OF_THE_WEB, UNUSED, LaterChange, Regression
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.text.plural import counted
 
@@ -20,7 +21,9 @@ _TIME = "%Y-%m-%d %H:%M UTC"
 def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
     symptom = first.symptom
-    summary = f"Its patch passed the health check, but it has a fault, first seen {first.since:{_TIME}}."
+    fault = "a fault" if first.is_regression else "a new error"
+    start = "It also has" if own.damage else "Its patch passed the health check, but it has"
+    summary = f"{start} {fault}, first seen {first.since:{_TIME}}."
     if first.downgraded_at:
         summary += f" The fault has shown again after the downgrade of {first.downgraded_at:{_TIME}}."
     return Story(
@@ -41,16 +44,29 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
 
 def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
     """Return lines on the open regressions of a target, ``but`` for one, and on what its last check could not read."""
-    others = [one for one in own.regressions if one.symptom.is_open and not one.is_accepted and one is not but]
-    # The errors in the log of a service that is known to fail add nothing.
-    failing = {one.symptom.service for one in own.regressions if one.symptom.is_open and not one.symptom.is_weak}
-    others = [one for one in others if not (one.symptom.is_weak and one.symptom.service in failing)]
+    others = [one for one in _worth_telling(own) if one is not but]
     lines = [_in_brief(one, but) for one in others[:NAMED]]
     if others[NAMED:]:
         lines.append(f"It has {counted(len(others) - NAMED, 'further symptom')}.")
     if own.unread:
         lines.append(f"Its last regression check was incomplete: {' '.join(own.unread)}")
     return lines
+
+
+def first_note(own: FailureHistory) -> str:
+    """Return a line on the first symptom for which no update is blamed; empty without one."""
+    found = [one for one in _worth_telling(own) if one.is_note]
+    return blame_words.line(found[0].symptom) if found else ""
+
+
+def _worth_telling(own: FailureHistory) -> list[KnownRegression]:
+    """Return the open symptoms; the lesser ones of a service with a regression add nothing."""
+    failing = {one.symptom.service for one in own.regressions if one.symptom.is_open and one.is_regression} - {""}
+    return [
+        one
+        for one in own.regressions
+        if one.is_current and (one.is_regression or (one.symptom.state == FAILS and one.symptom.service not in failing))
+    ]
 
 
 def _log_source(symptom: Regression) -> str:
@@ -67,29 +83,18 @@ def _what(known: KnownRegression) -> str:
 
 def _in_brief(known: KnownRegression, told: KnownRegression | None) -> str:
     """Return one line, without what it shares with the regression that is ``told`` in full."""
-    label = "Perhaps harmless" if known.symptom.is_weak else "Also"
+    label = "Not put down to an update" if known.is_note else "Also"
     parts = [f"{label}, since {known.since:{_TIME}}: {_what(known)}"]
-    if known.likely and (told is None or known.likely != told.likely):
-        parts.append(f"It uses {held_versions.describe(known.likely)}.")
+    if told is None or not known.suspects or (known.likely or known.suspects) != (told.likely or told.suspects):
+        parts.append(blame_words.cause(known.blame))
     if known.symptom.quote and (told is None or known.symptom.quote != told.symptom.quote):
         parts.append(f"Its log: {known.symptom.quote}")
     return " ".join(parts)
 
 
 def _cause(known: KnownRegression) -> Iterator[str]:
-    symptom, likely = known.symptom, known.likely
-    user = symptom.service or symptom.subject
-    others = [one for one in symptom.suspects if one.is_installed and (one.name, one.version) not in likely]
-    used = [(one.name, one.version) for one in others if one.why != NEIGHBOUR]
-    if likely:
-        verb = "is among" if len({number for _, number in likely}) > 1 else "is"
-        yield f"The likely update {verb} {held_versions.describe(likely)}."
-    if used:
-        yield f"{'Other updates' if likely else 'Updates'} that {user} uses: {held_versions.describe(used)}."
-    if not (likely or used):
-        yield f"No installed update is known to affect {user}."
-        if others:
-            yield f"Other services use {held_versions.describe((one.name, one.version) for one in others)}."
+    symptom = known.symptom
+    yield blame_words.cause(known.blame)
     if symptom.later_changes:
         yield f"Changed after the patch, and not by nanny-ops: {_changes(symptom.later_changes)}."
 
@@ -112,5 +117,7 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        yield f"Other guests and hosts skip {versions} once and then get it, as it may be a security fix."
+        yield f"Other guests and hosts skip {versions} for one run only, unless a downgrade proves the cause."
+    if not known.is_regression:
+        yield "No update is held back for this."
     yield "Nothing is undone unless you order it, and it still gets its other updates."

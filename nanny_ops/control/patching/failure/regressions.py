@@ -12,13 +12,14 @@ from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
+from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage
-from nanny_ops.protocol.regression import MAX_ENTRIES, OBSERVATION_PERIOD, Regression, RegressionCheck
+from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, OBSERVATION_PERIOD, Regression, RegressionCheck
+from nanny_ops.protocol.text.clock import parse_reported
 
 #: Sentences on unread parts that are kept.
 MAX_UNREAD = 4
@@ -26,9 +27,8 @@ NO_RECORD = "Its node has no record of its state before the patch."
 
 
 def open_at(tx: Tx, place: Place) -> list[KnownRegression]:
-    """Return the open regressions of a target; weak and accepted ones come last."""
-    found = [one for one in failure_history.at(tx, place).regressions if one.symptom.is_open]
-    return sorted(found, key=lambda one: not one.needs_attention)
+    """Return the open symptoms of a target that are not accepted, the most serious first."""
+    return [one for one in failure_history.at(tx, place).regressions if one.is_current]
 
 
 def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) -> None:
@@ -39,13 +39,14 @@ def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) ->
     for symptom in {one.key: one for one in check.regressions}.values():
         earlier = known.pop(symptom.key, None)
         if earlier is not None or symptom.is_open:
-            new = _after_downgrade(tx, order, _followed(earlier, symptom, now))
+            new = _after_downgrade(tx, order, _followed(tx, order, earlier, symptom, now))
+            new = replace(new, run_id=_run_of(tx, order, symptom) or new.run_id, is_of_damage=_is_of_damage(own, new))
             found.append(replace(new, ordinary=_ordinary(tx, order, new)))
     if check.patch_ids or not check.unread:
-        found += [replace(one, is_out_of_sight=True) for one in known.values() if not one.symptom.is_weak]
+        found += [replace(one, is_out_of_sight=True) for one in known.values() if not one.is_note]
     else:
         found += known.values()
-    found.sort(key=lambda one: (not one.needs_attention, not one.likely, one.found_at))
+    found.sort(key=lambda one: (not one.needs_attention, not one.is_regression, not one.likely, one.found_at))
     unread = check.unread[:MAX_UNREAD]
     if not (check.patch_ids or check.regressions or unread):
         unread = [NO_RECORD]
@@ -59,10 +60,10 @@ def record_unread(tx: Tx, place: Place, reason: str) -> None:
 
 
 def end_observation(tx: Tx, place: Place) -> None:
-    """Drop the notes of a period that is over; a target that stays stopped has no result that would."""
+    """Drop the notes and suspicions of a period that is over; a target that stays stopped has no result that would."""
     status = patch_status_store.find(tx, *place)
     if status is not None and (own := failure_history.of(status)).has_observations:
-        firm = [one for one in own.regressions if not one.symptom.is_weak]
+        firm = [one for one in own.regressions if one.is_regression]
         failure_history.put(tx, status, replace(own, regressions=firm, unread=[]))
 
 
@@ -90,8 +91,8 @@ def forget_outdated(tx: Tx, order: StoredOrder, now: datetime, *, is_observed: b
     pending = {(row.name, row.candidate) for row in package_store.pending_of(tx, order.agent_id, order.target)}
 
     def stays(one: KnownRegression) -> bool:
-        if one.symptom.is_weak:
-            return is_observed and one.symptom.is_open
+        if not one.is_regression and not (is_observed and (one.symptom.is_open or one.announced_at)):
+            return False
         if one.symptom.is_open and not one.is_out_of_sight:
             return True
         # A version whose downgrade has ended the symptom stays held until a newer one comes.
@@ -103,15 +104,57 @@ def forget_outdated(tx: Tx, order: StoredOrder, now: datetime, *, is_observed: b
     _put(tx, order, own, new)
 
 
-def _followed(earlier: KnownRegression | None, symptom: Regression, now: datetime) -> KnownRegression:
-    new = KnownRegression(symptom=symptom, found_at=now, last_seen_at=now)
+def _followed(
+    tx: Tx, check: StoredOrder, earlier: KnownRegression | None, symptom: Regression, now: datetime
+) -> KnownRegression:
+    new = KnownRegression(
+        symptom=symptom, found_at=now, last_seen_at=now, is_from_schedule=check.created_by == order_store.UNLISTED
+    )
     if earlier is None:
         return new
     if not symptom.is_open:
         return replace(earlier, symptom=symptom)
-    if not earlier.symptom.is_open and not new.shares_cause(earlier):
-        return new  # another update has brought it back
+    # A search replaces one suspect after the other, and tells its own result.
+    if (new.is_regression and not earlier.is_regression) or (
+        _has_returned(earlier, new) and not _is_of_downgrade(tx, check)
+    ):
+        return replace(new, announced_for=earlier.announced_for)
     return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
+
+
+def _has_returned(earlier: KnownRegression, new: KnownRegression) -> bool:
+    """Return whether a reinstalled version, a newer one or another update has brought a symptom back."""
+    if new.symptom.state != FAILS or not new.suspects:
+        return False
+    if earlier.symptom.state == FAILS:
+        return set(new.likely or new.suspects).isdisjoint(versions_of(earlier.symptom.suspects))
+    return not new.is_covered_by(earlier)
+
+
+def _is_of_damage(own: FailureHistory, known: KnownRegression) -> bool:
+    """Return whether a symptom only repeats the damage of a patch; it does until it shows again after the repair."""
+    symptom = known.symptom
+    if own.damage is not None:
+        if known.announced_at:
+            return False
+        has_same_suspect = not {*own.search.blamed, *own.search.guessed}.isdisjoint(known.likely or known.suspects)
+        return has_same_suspect or symptom.subject in own.damage.lost or not known.is_regression
+    last_at = parse_reported(symptom.last_at) or known.last_seen_at
+    if known.is_of_damage:
+        return symptom.state != FAILS or last_at < own.restored_at
+    return own.broken_at <= known.since and last_at < own.restored_at <= known.found_at
+
+
+def _run_of(tx: Tx, check: StoredOrder, symptom: Regression) -> str:
+    patch = order_store.find(tx, symptom.patch_id)
+    if patch is None or patch.team_id != check.team_id:
+        return ""
+    return patch.parent_id or patch.batch_id or patch.id
+
+
+def _is_of_downgrade(tx: Tx, check: StoredOrder) -> bool:
+    parent = order_store.find(tx, check.parent_id) if check.parent_id else None
+    return parent is not None and parent.kind == "downgrade"
 
 
 def _after_downgrade(tx: Tx, check: StoredOrder, known: KnownRegression) -> KnownRegression:
@@ -121,8 +164,7 @@ def _after_downgrade(tx: Tx, check: StoredOrder, known: KnownRegression) -> Know
         return known
     if not downgrade_offer.has_failed_since(known.symptom, done[-1].at):
         return known
-    parent = order_store.find(tx, check.parent_id) if check.parent_id else None
-    is_in_result = parent is not None and parent.kind == "downgrade"
+    is_in_result = _is_of_downgrade(tx, check)
     return replace(known, downgraded_at=done[-1].at, announced_at=known.announced_at if is_in_result else None)
 
 

@@ -26,7 +26,7 @@ from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.control.patching.failure.way_back import HarmfulPatch, WayBack
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Condition, Story
-from nanny_ops.protocol.logic import target_key, weak_symptom
+from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.search import HeldVersion
 from nanny_ops.protocol.text.clock import EPOCH
@@ -48,8 +48,22 @@ class TargetStory:
     failed_at: datetime = EPOCH
     #: What its last regression check could not read.
     unread: str = ""
-    #: A line on its weak symptoms, such as new kinds of errors in a log.
-    weak_symptom: str = ""
+    #: A line on a symptom for which no update is blamed.
+    note: str = ""
+    #: Whether its story is that of a suspicion, with which it still counts as working.
+    has_suspicion: bool = False
+    #: Whether evidence sets one update apart as the cause of its regression or suspicion.
+    has_likely_update: bool = False
+
+    @property
+    def needs_attention(self) -> bool:
+        """Return whether an admin should read its story."""
+        return self.condition.needs_attention or self.has_suspicion
+
+    @property
+    def words(self) -> str:
+        """Return its state for people."""
+        return "may have a regression" if self.has_suspicion else self.condition.words
 
 
 #: A target of which no failure is known.
@@ -94,8 +108,8 @@ def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
 
 
 def weak_symptoms(tx: Tx, teams: Collection[str]) -> list[str]:
-    """Return a line for each target that has a weak symptom and no regression."""
-    return sorted(f"{one.name}: {one.weak_symptom}" for one in by_id(tx, teams).values() if one.weak_symptom)
+    """Return a line for each target that has a symptom for which no update is blamed."""
+    return sorted(f"{one.name}: {one.note}" for one in by_id(tx, teams).values() if one.note)
 
 
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
@@ -132,7 +146,9 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         if own.damage
     }
     ways = way_back.of_patches(tx, patches)
-    recent_updates.read_ahead(tx, team_id, [place for place, own in histories.items() if own.damage or own.regression])
+    recent_updates.read_ahead(
+        tx, team_id, [place for place, own in histories.items() if own.damage or own.first_symptom]
+    )
     suspects = Suspects.of_team(tx, team_id) if any(own.held for own in histories.values()) else None
     found = {}
     for place, own in histories.items():
@@ -150,10 +166,15 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
                 story = _with_offer(story, downgrade_offer.for_damage(tx, place, named, own))
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
-        elif own.regression is not None and not own.is_hopeless:
-            story = replace(of_regression(tx, team_id, place, own, own.regression), held=held)
-            latest = max(one.found_at for one in own.regressions if one.needs_attention)
-            found[place] = TargetStory(name=own.name, condition=condition.of(own), story=story, failed_at=latest)
+        elif (first := own.regression if own.is_half_installed else own.first_symptom) and not own.is_hopeless:
+            found[place] = TargetStory(
+                name=own.name,
+                condition=condition.of(own),
+                story=replace(of_regression(tx, team_id, place, own, first), held=held),
+                failed_at=max(one.found_at for one in own.regressions if one.needs_attention),
+                has_suspicion=not first.is_regression,
+                has_likely_update=bool(first.likely),
+            )
             continue
         else:
             story = _of_working(own, held, named)
@@ -166,7 +187,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             story=story,
             failed_at=failed_at,
             unread=" ".join(own.unread),
-            weak_symptom=weak_symptom.line([one.symptom for one in own.regressions], named),
+            note=regression_story.first_note(own),
         )
     return found
 

@@ -1,6 +1,7 @@
 """The event ``regression.found``: once for each target and cause.
 
-A new cause is announced at once. Further targets with a known cause are gathered into one later event.
+A new cause is announced at once. Further targets with a known cause are gathered into one later event. Error
+lines get one event for a whole run.
 """
 
 from collections.abc import Mapping
@@ -16,7 +17,10 @@ from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
+from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression, sharing_announcements
+from nanny_ops.control.patching.observation.period import Period
+from nanny_ops.control.patching.store import observation_store
+from nanny_ops.diagnosis.blame import Level
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import EPOCH
@@ -24,6 +28,8 @@ from nanny_ops.protocol.text.clock import EPOCH
 KIND = "regression.found"
 #: The least time between two events about one cause.
 GATHER = timedelta(hours=4)
+#: How long the event on error lines waits for the team's other checks, so that it names their targets too.
+PATIENCE = timedelta(minutes=15)
 #: Targets that an event names.
 NAMED = 30
 
@@ -37,46 +43,79 @@ class Detail:
     #: The likely suspects of the first target, each as its name and its version, and that target's story.
     packages: list[str]
     story: Story
+    #: After a ``suspicion`` its targets still count as working, and nothing is held.
+    level: Level = "regression"
 
 
 def find_due(tx: Tx, now: datetime) -> list[str]:
     """Return the teams that are to be told of a regression."""
-    return [team_id for team_id in team_store.every(tx) if _next(failure_history.of_team(tx, team_id), now)]
+    return [
+        team_id for team_id in team_store.every(tx) if _next(tx, team_id, failure_history.of_team(tx, team_id), now)
+    ]
 
 
 def announce(tx: Tx, team_id: str, now: datetime) -> None:
     """Emit the events that are due, one for each cause."""
     tx.lock(f"regressions {team_id}")
     histories = dict(failure_history.of_team(tx, team_id))
-    while group := _next(histories, now):
+    while group := _next(tx, team_id, histories, now):
         _emit(tx, team_id, group, histories, now)
         for place, new in group.items():
             own = histories[place]
-            marked = [replace(one, announced_at=now) if one is new else one for one in own.regressions]
+            told = replace(new, announced_at=now, announced_for=new.run_id if _is_error_line(new) else "")
+            marked = [told if one is new else one for one in own.regressions]
             histories[place] = own = replace(own, regressions=sharing_announcements(marked))
             if (status := patch_status_store.find(tx, *place)) is not None:
                 failure_history.put(tx, status, own)
 
 
-def _next(histories: Mapping[Place, FailureHistory], now: datetime) -> dict[Place, KnownRegression]:
-    """Return the regressions of the next event that is due, by their targets."""
+def _next(
+    tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory], now: datetime
+) -> dict[Place, KnownRegression]:
+    """Return the symptoms of the next event that is due, by their targets."""
     untold = [(place, one) for place, own in histories.items() for one in own.unannounced]
-    recent = [
-        one for own in histories.values() for one in own.regressions if (one.announced_at or EPOCH) > now - GATHER
-    ]
-    for _, first in untold:
-        if not any(_are_alike(first, one) for one in recent):
-            group: dict[Place, KnownRegression] = {}
+    untold.sort(key=lambda pair: (not pair[1].is_regression, not pair[1].likely))
+    known = [(place, one) for place, own in histories.items() for one in own.regressions]
+    told_runs = {one.announced_for for _, one in known if one.announced_for}
+    recent = [(place, one) for place, one in known if (one.announced_at or EPOCH) > now - GATHER]
+    for own_place, first in untold:
+        if _is_error_line(first):
+            is_due = first.run_id not in told_runs and not _awaits_checks(tx, team_id, first, now)
+        else:
+            is_due = not any(place != own_place and _joins(first, one) for place, one in recent)
+        if is_due:
+            group = {own_place: first}
             for place, one in untold:
-                if _are_alike(first, one):
+                if _joins(one, first):
                     group.setdefault(place, one)
             return group
     return {}
 
 
-def _are_alike(one: KnownRegression, other: KnownRegression) -> bool:
-    """Those without a likely suspect count as one cause, since an outage elsewhere may hit many targets at once."""
-    return one.shares_cause(other) or not (one.likely or other.likely)
+def _is_error_line(known: KnownRegression) -> bool:
+    return known.symptom.signal == ERROR_LINE and not known.is_regression
+
+
+def _awaits_checks(tx: Tx, team_id: str, first: KnownRegression, now: datetime) -> bool:
+    if now >= first.found_at + PATIENCE:
+        return False
+    if first.is_from_schedule:
+        periods = [
+            msgspec.convert(stored, Period) for team, _, stored in observation_store.periods(tx) if team == team_id
+        ]
+        if any(one.due_at < first.found_at + PATIENCE for one in periods):
+            return True
+    return any(one.team_id == team_id and one.mode == "dry-run" for one in observation_store.open_orders(tx))
+
+
+def _joins(one: KnownRegression, first: KnownRegression) -> bool:
+    """Return whether a symptom belongs into the event on that of another target."""
+    if one.blame.level != first.blame.level or _is_error_line(one) != _is_error_line(first):
+        return False
+    if _is_error_line(one):
+        return one.run_id == first.run_id
+    # Suspicions count as one cause, since an outage elsewhere may hit many targets at once.
+    return not one.is_regression or one.is_covered_by(first)
 
 
 def _emit(
@@ -93,6 +132,7 @@ def _emit(
         names=[histories[one].name for one in group][:NAMED],
         packages=[" ".join(version) for version in first.likely],
         story=story.of_regression(tx, team_id, place, own, first),
+        level=first.blame.level,
     )
     guest = None if key.is_host else proxmox_store.known_guest(tx, scope, int(key.vmid))
     about = f"node/{own.name.partition('.')[0]}" if key.is_host else key.resource

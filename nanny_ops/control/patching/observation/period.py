@@ -53,8 +53,8 @@ def current(status: Upkeep | None, now: datetime) -> Period | None:
     found = of(status)
     if found is None or now < found.patched_at + OBSERVATION_PERIOD - MARGIN:
         return found
-    symptoms = [one.symptom for one in failure_history.of(status).regressions]
-    return found if any(one.is_open and not one.is_weak for one in symptoms) else None
+    known = failure_history.of(status).regressions
+    return found if any(one.symptom.is_open and one.is_regression for one in known) else None
 
 
 def check_for(tx: Tx, agent: Agent | None, place: Place, now: datetime) -> RegressionOrder | None:

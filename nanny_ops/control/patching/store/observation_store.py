@@ -9,8 +9,8 @@ from nanny_ops.control.db.tables.core import operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.protocol.operation import EXCLUSIVE, OPEN
 
-#: The key in the body of a patch status.
-KEY = "observation"
+#: The keys in the body of a patch status.
+KEY, UNWATCHED = "observation", "unwatched"
 
 
 class OpenOrder(NamedTuple):
@@ -28,6 +28,13 @@ def periods(tx: Tx) -> list[tuple[str, tuple[str, str], dict[str, Any]]]:
     has_one = upkeep.c.body[KEY]["patch_id"].as_string().is_not(None)
     query = select(upkeep.c.team_id, upkeep.c.scope, upkeep.c.target, upkeep.c.body[KEY]).where(has_one)
     return [(team_id, (scope, target), body) for team_id, scope, target, body in tx.connection.execute(query)]
+
+
+def unwatched(tx: Tx, team_id: str) -> dict[str, list[str]]:
+    """Return the sentences on the unwatched parts of a team's targets, by the patch that has begun each period."""
+    patch_id = upkeep.c.body[KEY]["patch_id"].as_string()
+    query = select(patch_id, upkeep.c.body[UNWATCHED]).where(upkeep.c.team_id == team_id, patch_id.is_not(None))
+    return {key: sentences or [] for key, sentences in tx.connection.execute(query)}
 
 
 def open_orders(tx: Tx) -> list[OpenOrder]:

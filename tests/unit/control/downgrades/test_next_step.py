@@ -193,3 +193,24 @@ def test_a_cancelled_downgrade_withdraws_its_last_step_unless_dpkg_may_be_at_wor
     guest.orders.add("last", status=status)
     KIND.stop(None, guest.add_downgrade(Progress(orders=["first", "last"], step="downgrade")), NOW)
     assert cancelled == steps
+
+
+@pytest.mark.parametrize(
+    ("lines", "last", "silence", "unread", "state"),
+    [
+        (600, -5, 130, [], "ended"),
+        (600, -5, 10, [], "unknown"),
+        (600, -5, 130, ["The journal could not be read."], "unknown"),
+        (600, -3000, 1200, [], "unknown"),
+        (6, -5, 1200, [], "unknown"),
+        (600, 5, 10, [], "stays"),
+    ],
+)
+def test_an_error_line_has_ended_once_it_is_long_overdue(
+    guest: Guest, lines: int, last: int, silence: int, unread: list[str], state: str
+) -> None:
+    (row,) = seen("error_line", last, cart="fails" if last > 0 else "ended")["regression_check"]["regressions"]
+    row |= {"since": stamp(NOW - timedelta(hours=1)), "count_since": {"bad": lines}}
+    check = guest.orders.add("check", {"regression_check": {"regressions": [row], "unread": unread}})
+    check = replace(check, created_at=NOW + timedelta(seconds=silence))
+    assert symptoms.read(None, guest.machine, check, ["cart"], NOW) == {"cart": state}

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from nanny_ops.diagnosis.sources.recent_patches import OBSERVED, RecentPatch, RecentPatches
-from nanny_ops.protocol.regression import LaterChange, Regression, ServiceUpdates, SuspectedUpdate
+from nanny_ops.protocol.regression import Regression, ServiceUpdates, SuspectedUpdate
 from tests.diagnosis_faults.replay import CONTAINER, Replay, replay
 
 RULE = "regression-after-patch"
@@ -33,7 +33,7 @@ def test_the_update_of_a_failed_service_comes_first_and_leads_to_its_downgrade()
     [
         {"key": "of an earlier check"},
         {"suspects": [replace(UPDATE, why="dependency")]},
-        {"later_changes": [LaterChange(kind="configuration", name="/etc/shop.conf")]},
+        {"suspects": [UPDATE, replace(UPDATE, name="libcart", version="3")]},
     ],
 )
 def test_a_doubtful_update_is_only_a_lead(doubt: dict) -> None:
@@ -47,3 +47,18 @@ def test_without_a_cause_the_updates_of_the_service_are_named() -> None:
     assert played.causes == []
     assert "libshop" in played.diagnosis.root_cause
     assert "nanny-ops patch downgrade" in played.diagnosis.resolution_plan
+
+
+def test_the_update_of_another_symptom_is_no_cause_of_a_failed_service() -> None:
+    played = ask(
+        replace(FOUND, subject="export", service="export.service"),
+        base="service-failed",
+        question="Something is broken",
+    )
+    assert played.causes
+    assert RULE not in played.causes
+    assert not [step for lead in played.diagnosis.leads for step in lead.plan if "libshop'" in step.text]
+
+
+def test_a_symptom_with_another_cause_names_no_update() -> None:
+    assert "libshop" not in repr(ask(replace(FOUND, is_defect=False, other_cause="The disk is full.")).diagnosis)

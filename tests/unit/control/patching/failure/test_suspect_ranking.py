@@ -1,5 +1,7 @@
 """The order of the suspects of a failed patch, and what the search holds back from it."""
 
+import pytest
+
 from nanny_ops.control.patching.failure.boot_suspects import BOOT
 from nanny_ops.control.patching.failure.search.evidence import pool_of
 from nanny_ops.control.patching.failure.search.state import Search
@@ -52,3 +54,13 @@ def test_on_weak_evidence_the_packages_are_tried_without_any_application_or_imag
     releases = [("app:wiki", "3"), ("image:redis:7", "sha256:1")]
     patch = changes(CURL, GRUB, *releases)
     assert pool_of(rank(patch, [Suspect(name="curl", why="library")], ()), patch, {}).lead == releases
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "names"),
+    [("unit", "library", ["app", "lib"]), ("unit", "neighbour", []), ("named", "unit", [])],
+)
+def test_a_service_s_own_package_is_one_of_the_updates_that_it_uses(first: str, second: str, names: list[str]) -> None:
+    changes = [PackageChange(name=name, version=f"1-{name}") for name in ("lib", "app", "vim")]
+    ranking = rank(changes, [Suspect(name="app", why=first), Suspect(name="lib", why=second)], ())
+    assert [name for name, _ in ranking.candidates] == names

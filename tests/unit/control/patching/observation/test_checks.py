@@ -38,7 +38,7 @@ def test_a_dry_run_saves_the_check_of_its_day(sim: ObservedFleet) -> None:
     assert [sim.wait(20), sim.wait(6)] == [0, 1]
 
 
-@pytest.mark.parametrize(("fields", "later"), [({}, 1), ({"is_weak": True}, 0), ({"state": "ended"}, 0)])
+@pytest.mark.parametrize(("fields", "later"), [({}, 1), ({"signal": "error_line"}, 0), ({"state": "ended"}, 0)])
 def test_checks_go_on_after_a_week_only_for_an_open_regression(sim: ObservedFleet, fields: dict, later: int) -> None:
     sim.finds("shop", sim.symptom("shop", "tool", **fields))
     assert [sim.wait(6 * 24), sim.wait(2 * 24)] == [1, later]

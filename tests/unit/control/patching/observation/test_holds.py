@@ -141,3 +141,12 @@ def test_a_later_damage_takes_no_proof_from_an_earlier_suspect(sim: ObservedFlee
     sim.order("shop")
     sim.leave("shop", "needs_repair")
     assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], ["libssl"]]
+
+
+@pytest.mark.parametrize(("version", "left"), [(1, ["libssl"]), (2, [])])
+def test_only_an_end_after_going_back_proves_a_fix_guilty(sim: ObservedFleet, version: int, left: list) -> None:
+    found = sim.symptom("shop", "libssl")
+    sim.sees("shop", found)
+    sim.guests["shop"].has["libssl"] = version
+    sim.sees("shop", replace(found, state="ended", suspects=[replace(found.suspects[0], is_installed=False)]))
+    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], left]
