@@ -30,6 +30,8 @@ class Node:
     newest: int = 2
     #: The source whose version 2 causes the symptom; any other word stands for a fault that no update has caused.
     guilty: str = ""
+    #: The tie of nginx to the symptom.
+    why: str = "named"
     signal: str = "page"
     has_clients: bool = True
     #: Whether the health check of the patch sees the symptom, and cannot roll back.
@@ -156,14 +158,15 @@ class Node:
         if not record["regression_check"]:
             return {"probes": probes}
         suspects = [
-            {"name": name, "version": "2", "why": why, "is_installed": self.has[source] == 2}
-            for source, name, why in (("nginx", "nginx", "unit"), ("openssl", "libssl3", "library"))
+            {"name": name, "version": "2", "source": source, "why": why, "is_installed": self.has[source] == 2}
+            for source, name, why in (("nginx", "nginx", self.why), ("openssl", "libssl3", "library"))
         ]
         symptom = {
             "key": "cart",
             "signal": self.signal,
             "subject": "/cart",
             "text": "/cart fails.",
+            "is_defect": False,
             "suspects": suspects,
         }
         if self.has_clients:

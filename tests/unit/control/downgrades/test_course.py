@@ -13,6 +13,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching.failure import held_suspects
+from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
 
 ALL_NEW = {"acl": 2, "nginx": 2, "openssl": 2}
@@ -74,12 +75,12 @@ def test_a_repeated_downgrade_changes_nothing(node: Node) -> None:
     assert (again["outcome"], again["changed"], again["orders"]) == ("nothing_to_do", False, [])
 
 
-def test_the_wrong_package_fails_and_the_story_offers_the_next_suspect(node: Node) -> None:
+def test_the_wrong_package_fails_and_the_story_offers_the_search(node: Node) -> None:
     node.monday("openssl")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("unhealthy", "stays")
     assert node.story().next_step.startswith("The downgrade of nginx has not ended this")
-    assert node.story().way_back == "nanny-ops patch downgrade 100 openssl"
+    assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
 
 
 def test_a_moment_without_a_crash_is_no_proof_of_its_end(node: Node) -> None:
@@ -231,3 +232,29 @@ def test_a_downgrade_waits_at_the_gate_while_a_partner_is_patched(node: Node) ->
     node.place("nginx")
     (record,) = [one for one in node.advance() if one["downgrade"]]
     assert "service-shop" in node.begin(record).text
+
+
+def test_without_a_likely_update_mail_and_list_offer_only_the_search(node: Node) -> None:
+    node.why = "unit"
+    node.monday("openssl")
+    (mail,) = messages(node, "regression.found")
+    text, listed = " ".join(mail.lines), node.plan()
+    assert "It is one of these: nginx 2, libssl3 2." in text
+    assert text.count("patch downgrade") == text.count(listed["way_back"]) == text.count("--search") == 1
+    marked = {one["source"]: one["is_likely"] for one in listed["updates"] if one["is_suspect"]}
+    assert marked == {"nginx": False, "openssl": False}
+    assert node.downgrade(search=True)["cleared"] == ["nginx"]
+    assert len(messages(node, "regression.found")) == 1
+
+
+def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    broken = site._broken("nginx")
+    broken["suspects"] = [{"name": name, "version": "2", "why": "library"} for name in ("nginx", "libssl3")]
+    monkeypatch.setattr(site, "_broken", lambda _: broken)
+    node.breaks_at_night = True
+    node.monday("openssl")
+    assert node.story().cause == "It is one of these: nginx 2, libssl3 2."
+    assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
+    text = " ".join(messages(node, "patch.ended")[0].lines)
+    assert node.story().cause in text
+    assert "Suspect:" not in text

@@ -96,7 +96,7 @@ def test_a_version_that_broke_the_canary_reaches_no_other_guest(fleet: PackagedF
 
 
 @pytest.mark.parametrize("is_unpacked", [False, True])
-def test_a_version_at_which_dpkg_stopped_is_named_and_reaches_no_other_guest(
+def test_a_version_at_which_dpkg_stopped_is_named_and_held_but_only_once_while_half_installed(
     fleet: PackagedFleet, is_unpacked: bool
 ) -> None:
     fleet.publish("libssl", "shop")
@@ -107,8 +107,9 @@ def test_a_version_at_which_dpkg_stopped_is_named_and_reaches_no_other_guest(
     assert 'The installation stopped at libssl. libssl said: "no such table" Suspect: libssl 3 (certain' in text, text
     assert "Next: the next run holds back libssl 3" in text
     assert ("'--repair' then finishes" in text) == is_unpacked
-    assert "stopped at" not in fleet.night()
-    assert fleet.pending() == {name: ["libssl"] for name in fleet.guests if name != "shop" or not is_unpacked}
+    assert all("libssl" in fleet.pending()[name] for name in fleet.guests if name != "shop")
+    assert ("held for one run only" in text) == is_unpacked
+    assert ("stopped at" in fleet.night()) == is_unpacked
 
 
 @pytest.mark.safeguard
