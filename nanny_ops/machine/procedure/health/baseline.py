@@ -13,6 +13,7 @@ import msgspec
 
 from nanny_ops.machine.launch.profile_store import ProfileStore
 from nanny_ops.machine.procedure.health import updater_suspects
+from nanny_ops.machine.procedure.health.answer_count import AnswerCount
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.system import atomic_file
@@ -43,13 +44,16 @@ class Baseline:
     starts_until: float = 0
     #: The services that its watches have seen to draw a new port at each start.
     drawing: list[str] = field(default_factory=list)
+    #: How its pages and checks have answered in all its watches.
+    counts: list[AnswerCount] = field(default_factory=list)
     #: Why the target could not be read before the patch; ``before`` is empty then.
     unread: str = ""
     #: Patterns of the services that the patch was told not to restart.
     spared: list[str] = field(default_factory=list)
     #: Whether it came from another node through the control plane, and so may be forged.
     is_carried: bool = False
-    #: Of a carried one: what the node that patched has seen come and go by itself; see :func:`unsteady`.
+    #: The pages that failed now and then just before the patch. A carried one also has all else that the node which
+    #: patched has seen come and go by itself; see :func:`unsteady`.
     unsteady: list[tuple[str, str]] = field(default_factory=list)
 
     def spares(self, unit: str) -> bool:

@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from nanny_ops.machine.procedure.health.activity import databases
+from nanny_ops.machine.procedure.health.answer_count import AnswerCount
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.drawn_ports import DrawnPorts
 from nanny_ops.machine.procedure.health.look import Look
@@ -50,8 +51,10 @@ class Course:
     erring_at: dict[str, float] = field(default_factory=dict)
     #: In how many pauses each service has logged an error; the questions of a look cannot have caused those.
     errors_in_pauses: Counter[str] = field(default_factory=Counter)
-    #: For the log and the line of each telling error: the times or places at which the looks have seen its last one.
-    tellings: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    #: For the log and the line of each permanent error: the times or places at which the looks have seen its last one.
+    permanent_errors: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    #: The results of pages and checks in the earlier watches of the same patch.
+    earlier_counts: list[AnswerCount] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         """Remember what the first look will replace."""
@@ -68,8 +71,9 @@ class Course:
         else:
             paused_at = look.time - pause + 1
             self.errors_in_pauses.update(name for name, times in look.error_times.items() if times.last > paused_at)
-        for source, _kind, _first, last, line in (*look.fields("telling_journal", 5), *look.fields("telling_file", 5)):
-            self.tellings.setdefault((source, line), set()).add(last)
+        rows = (*look.fields("telling_journal", 5), *look.fields("telling_file", 5), *look.fields("telling_file", 6))
+        for source, _kind, _first, last, *_, line in rows:
+            self.permanent_errors.setdefault((source, line), set()).add(last)
         earlier = self.last.units if self.last and self.last.boot == look.boot else {}
         self.busy = set()
         for name, unit in look.units.items():
@@ -130,4 +134,5 @@ def begin_course(baseline: Baseline, *, is_rolled_back: bool) -> Course:
         None if is_rolled_back else baseline.last,  # that look was at the versions which the rollback has removed
         replaced_images=tuple(one.old_image_id for one in baseline.images),
         ports=DrawnPorts(set(baseline.drawing)),
+        earlier_counts=[] if is_rolled_back else baseline.counts,
     )

@@ -47,6 +47,8 @@ KINDS = (
 )
 #: These need a series of looks, or say nothing of how the target works now.
 _ONLY_IN_A_WATCH = (next_start.KIND, signs.KIND, log_errors.LINES, log_errors.KIND)
+#: The logs of a node also tell of the reboot of its neighbours, of its guests, and of sessions that have expired.
+_NOT_ON_A_NODE = (log_errors.LINES, log_errors.KIND)
 
 
 def observe(look: Look) -> list[Observation]:
@@ -62,6 +64,8 @@ def find(
     found: list[Finding] = []
     taken_along: list[Item] = []
     for kind in kinds:
+        if course.before.is_node and kind in _NOT_ON_A_NODE:
+            continue
         for finding in kind.find(scene):
             excuse = next((rule for rule in (excuses.is_told, *kind.excuses) if rule(finding, found, scene)), None)
             if excuse is None:

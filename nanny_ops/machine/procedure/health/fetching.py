@@ -23,6 +23,8 @@ from nanny_ops.protocol.probe import Probe
 MAX_REDIRECTS, MAX_EXAMINED = 4, 20
 #: What curl's exit codes say of a request without an answer; 1 and 8 are replies that are no HTTP.
 _CURL_FAILURES = {7: Failure.REFUSED, 1: Failure.CLOSED, 8: Failure.CLOSED, 52: Failure.CLOSED, 56: Failure.CLOSED}
+#: Further requests for each page before a patch, which show whether it fails now and then already.
+SAMPLES = 3
 #: How servers for HTTPS answer a request without TLS.
 _WANTS_TLS = re.compile(r"HTTPS|TLS|SSL", re.IGNORECASE)
 
@@ -37,6 +39,18 @@ def first(context: JobContext, seen: Look) -> Look:
     # A redirect to a page that fails already is compared as it is, since that page could not become worse.
     replies = [end if pages.serves(_state(end)) else front for front, end in zip(fronts, ends, strict=True)]
     return _with_replies(seen, chosen, replies)
+
+
+def unsteady_pages(context: JobContext, before: Look) -> list[str]:
+    """Return the good pages of a first look that fail one of a few more requests. Raises MachineError, StepFailed."""
+    chosen = [page for page in pages.choose(before) if before.pages.get(page.url, "").startswith("2")]
+    found = set()
+    for _ in range(SAMPLES if chosen else 0):
+        for page, reply in zip(chosen, _follow(context, before, chosen, _fetch(context, chosen)), strict=True):
+            # nginx answers 503 to requests that come too fast.
+            if not pages.serves(_state(reply)) and not _state(reply).startswith("503"):
+                found.add(page.url)
+    return sorted(found)
 
 
 def again(context: JobContext, course: Course, seen: Look, *, is_carried: bool) -> Look:

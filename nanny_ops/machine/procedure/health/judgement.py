@@ -86,7 +86,11 @@ class Judgement:
     _troubled_at: float | None = None
     #: Since when all looks have failed; None if the last one was read.
     _unread_since: float | None = None
-    _relapses: Relapses = field(default_factory=Relapses)
+    relapses: Relapses = field(init=False)
+
+    def __post_init__(self) -> None:
+        """Go on with the count of the earlier watches."""
+        self.relapses = Relapses(self.course)
 
     @property
     def changes(self) -> list[Change]:
@@ -152,8 +156,8 @@ class Judgement:
         if self.is_rolled_back or self.is_clone:
             self.findings = [_as_note_if_harmless(finding) for finding in self.findings]
         else:
-            self._relapses.add(self.course, look, self.findings, lambda finding: self._is_excused(finding, at))
-            self.findings += self._relapses.find(self.course.before)
+            self.relapses.add(look, self.findings, lambda finding: self._is_excused(finding, at))
+            self.findings += self.relapses.find(self.unsteady)
         self._update_timers(at, may_start=may_start)
         self._extend_limit(at)
 

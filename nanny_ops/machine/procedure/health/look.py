@@ -14,9 +14,9 @@ from nanny_ops.machine.procedure.health import container, listeners, network_rea
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site
-from nanny_ops.machine.procedure.health.log_file import is_log_of
-from nanny_ops.machine.procedure.health.log_lines import repeats
-from nanny_ops.machine.procedure.health.log_lines.repeats import Repeat
+from nanny_ops.machine.procedure.health.logs import repeats
+from nanny_ops.machine.procedure.health.logs.log_file import is_log_of
+from nanny_ops.machine.procedure.health.logs.repeats import Repeat
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.text.redaction import masked_text
@@ -124,6 +124,12 @@ class Look:
     def has_systemd(self) -> bool:
         """Return whether systemd runs the target."""
         return any(name.endswith(".service") and not name.startswith(CONTAINER) for name in self.units)
+
+    @property
+    def is_node(self) -> bool:
+        """Return whether the target is a node of Proxmox VE."""
+        found = self.units.get("pve-cluster.service")
+        return found is not None and found.load == "loaded"
 
     def knows_owner(self, listener: Item) -> bool:
         """Return whether the init system tells whose port or socket this is; only systemd knows all processes."""

@@ -22,12 +22,12 @@ _PARTS = {
         *(f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events")),
         *(f"logs/{name}.awk" for name in ("cron", "course", "tallies")),
     ),
-    "next_start": ("config_tests", "log_files", "needs"),
+    "next_start": ("config_tests", "logs/log_files", "needs"),
     "runtimes": ("needs",),
     "owners": ("file_owners",),
     "uses": ("file_owners",),
     "plugins": ("own_program",),
-    "signs": ("log_files", "telling", "logs/vocabulary.awk", "log_lines/repeats"),
+    "signs": ("logs/log_files", "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
 }
 #: The scripts that ask the init system, through the functions in the folder ``init``.
 _ASK_INIT = (

@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2013
 # Print the signs of trouble that need no protocol: the queue and the clients of each port, processes that are stopped,
 # and where the last errors stand in each log file that was written within a day. With the time of a patch as its
-# argument, also the telling errors since then; further arguments go to "repeats". With --no-logs no log is read.
-# Follows log_files.sh, telling.sh and log_lines/repeats.sh.
+# argument, also the permanent errors since then; further arguments go to "repeats". With --no-logs no log is read.
+# Follows log_files.sh, permanent_errors.sh and logs/repeats.sh.
 export LC_ALL=C
 cd /proc || exit
 # A connection that nobody has accepted yet has no inode.
@@ -33,8 +33,8 @@ find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o
             END { if (count >= 3) printf "erring\t%s\t%.0f\t%.0f\n", ENVIRON["FILE"], ends[count - 2], ends[count] }'
     done
 if [ -n "${1:-}" ]; then
-    telling_in_journal "$1"
-    telling_in_files "$1"
+    permanent_in_journal "$1"
+    permanent_in_files "$1"
 fi
 [ $# = 0 ] || shift
 repeats "$@"

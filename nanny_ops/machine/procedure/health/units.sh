@@ -11,7 +11,7 @@ every='' since=180 recent=20
 if [ -d /run/systemd/system ]; then
     wanted=Id,Names,Type,ActiveState,SubState,Result,UnitFileState,LoadState,NRestarts,ExecMainPID,ExecMainStartTimestamp
     wanted=$wanted,ExecMainExitTimestamp,ExecMainStatus,TimeoutStartUSec,Restart,CPUUsageNSec,Job,WantedBy,RequiredBy,TriggeredBy
-    shown=$(timeout 30 systemctl show $every -p $wanted -- '*.service' '*.timer' '*.socket' '*.path' '*.mount' "$@") || exit
+    shown=$(timeout 30 systemctl show $every -p $wanted,InactiveExitTimestamp -- '*.service' '*.timer' '*.socket' '*.path' '*.mount' "$@") || exit
     # The journal tells a crash from a program that ends in order to be started again.
     printf '%s\n\n' "$shown" | awk -v wanted=$wanted -v every=$every '
         $0 != "" { key = $0; sub(/=.*/, "", key); has[key] = substr($0, length(key) + 2, 200); next }
@@ -34,6 +34,9 @@ if [ -d /run/systemd/system ]; then
                     has["CPUUsageNSec"] = sprintf("%.0f", (part[12] + part[13] + part[14] + part[15]) * 1e7)
                 close(ask)
             }
+            # A daemon that forks, and each ExecStartPre, log before systemd knows the main process.
+            if (every == "" && has["SubState"] == "running" && has["InactiveExitTimestamp"] != "" && has["InactiveExitTimestamp"] != has["ExecMainStartTimestamp"])
+                print "start_began\t" has["Id"] "\t" has["InactiveExitTimestamp"]
             row = "unit"; count = split(wanted, keys, ",")
             for (i = 1; i <= count; i++) row = row "\t" has[keys[i]]
             print row "\t" failures

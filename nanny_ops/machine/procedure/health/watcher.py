@@ -127,6 +127,7 @@ class Watcher:
         try:
             seen = fetching.first(self._context, look.parse(answers))
             seen = replace(seen, answers=caller.first(self._context, seen))
+            unsteady = fetching.unsteady_pages(self._context, seen) if self._stage == "before" else []
         except (MachineError, StepFailed) as error:
             self.health = None, str(error)
             return
@@ -134,7 +135,7 @@ class Watcher:
         self._context.remember(abilities=abilities.of(seen), connections=seen.network.connections())
         if self._stage == "before":
             self.health = True, ""
-            self._keep_baseline(seen)
+            self._keep_baseline(seen, unsteady)
 
     def _find_baseline(self) -> Baseline | None:
         """Return the state to compare with: from the job's journal, or for a later check that of its patch."""
@@ -172,7 +173,7 @@ class Watcher:
         self._judgement.give_up(why)
         self._conclude(self._judgement)
 
-    def _keep_baseline(self, before: Look) -> None:
+    def _keep_baseline(self, before: Look, unsteady_pages: Sequence[str]) -> None:
         """Write the look before the patch into the journal, with the services that later looks may start."""
         context = self._context
         starts = "--restart-services" in context.job.argv or bool(context.journal.facts.image_work)
@@ -180,6 +181,7 @@ class Watcher:
         excepted = [word.partition("=")[2] for word in context.job.argv if word.startswith("--restart-except=")]
         spared = [pattern for patterns in excepted for pattern in patterns.split(",")]
         baseline = Baseline(order_id=context.job.job_id, before=before, starts_until=until, spared=spared)
+        baseline = replace(baseline, unsteady=[("page", url) for url in unsteady_pages])
         boot_services = list(before.served.boot_services)
         context.remember(baseline=asdict(baseline), profile_before=before.profile_rows, boot_services=boot_services)
         context.remember(unreadable=own_checks.unrunnable(before), dns_addresses=dns_port.addresses(before.served))
@@ -315,8 +317,9 @@ class Watcher:
         """Keep the baseline on this node for the next check, with what this watch has seen."""
         context = self._context
         drawing = sorted(judgement.course.ports.drawing)
+        baseline = replace(baseline, last=judgement.course.last, drawing=drawing, counts=judgement.relapses.counts)
         try:
-            self._store.write(context.job.vmid, replace(baseline, last=judgement.course.last, drawing=drawing))
+            self._store.write(context.job.vmid, baseline)
         except OSError as error:
             context.log(error)
             context.notes.append(f"The state before the patch could not be kept for later checks: {error.strerror}.")

@@ -10,7 +10,7 @@ from dataclasses import replace
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.procedure.health.finding import RETRYING, SILENT, Finding, loss
-from nanny_ops.machine.procedure.health.log_lines.repeats import Repeat
+from nanny_ops.machine.procedure.health.logs.repeats import Repeat
 from nanny_ops.machine.procedure.health.look import Look
 
 

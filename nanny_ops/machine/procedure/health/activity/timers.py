@@ -1,6 +1,6 @@
 """The jobs that a timer starts so often that a watch can wait for their next run."""
 
-from nanny_ops.machine.procedure.health.log_lines.repeats import SLOWEST
+from nanny_ops.machine.procedure.health.logs.repeats import SLOWEST
 from nanny_ops.machine.procedure.health.look import Look
 
 #: Seconds for which a run is waited for; systemd may start it a minute after it is due.

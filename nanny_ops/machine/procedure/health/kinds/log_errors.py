@@ -1,10 +1,10 @@
-"""Logs during the watch: errors that keep coming, telling errors, and refusals in place of regular work."""
+"""Logs during the watch: errors that keep coming, permanent errors, and refusals in place of regular work."""
 
 import re
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.comparison import Loss, Observation
-from nanny_ops.machine.procedure.health import excuses, telling
+from nanny_ops.machine.procedure.health import excuses
 from nanny_ops.machine.procedure.health.activity import requests
 from nanny_ops.machine.procedure.health.finding import (
     RETRYING,
@@ -12,6 +12,7 @@ from nanny_ops.machine.procedure.health.finding import (
     loss,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, emptied
+from nanny_ops.machine.procedure.health.logs import permanent_errors
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.scene import Scene
 from nanny_ops.machine.procedure.health.web import pages
@@ -72,7 +73,7 @@ def _slow_errors(scene: Scene) -> Iterator[Finding]:
 
 def _decisive_lines(scene: Scene) -> Iterator[Finding]:
     if scene.before.has("signs"):
-        yield from telling.find(scene.course, scene.now)
+        yield from permanent_errors.find(scene.course, scene.now)
     yield from requests.find(scene.before, scene.now, scene.course.up_since)
 
 

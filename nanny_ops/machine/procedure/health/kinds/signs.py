@@ -55,6 +55,8 @@ def _of_suspended(item: Item, now: Look) -> Finding | None:
 
 
 def _of_deserted(scene: Scene, port: Item) -> Finding | None:
+    if scene.before.is_node:  # its clients are its neighbours and its guests, which a maintenance takes away
+        return None
     if port.name in scene.course.visited or not scene.has_new_process(port.unit):
         return None
     # The clients of web servers and databases come when they need them, which may not be at night.

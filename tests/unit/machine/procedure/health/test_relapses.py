@@ -1,14 +1,16 @@
 """A good answer does not erase a bad one, unless a start or another machine explains that."""
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from itertools import cycle
 
 import pytest
 
-from nanny_ops.machine.procedure.health.course import Course
+from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.course import Course, begin_course
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.look import Look
-from tests.unit.machine.procedure.health.test_judgement import look
+from tests.unit.machine.procedure.health.test_judgement import URL, look
 
 pytestmark = pytest.mark.safeguard
 
@@ -20,6 +22,10 @@ def page(at: float, status: int) -> Look:
 def watch(results: Iterable[int], guest: Callable[[float, int], Look] = page, rows: Iterable[str] = ()) -> Judgement:
     """Watch a guest that gives these results, and then stays at the last one."""
     judgement = Judgement(Course(look(pid=1, since=-86_400, rows=rows)), 0, undoes_losses=True)
+    return finish(judgement, results, guest)
+
+
+def finish(judgement: Judgement, results: Iterable[int], guest: Callable[[float, int], Look]) -> Judgement:
     at, result, coming = 0.0, 0, iter(results)
     while not judgement.result:
         result = next(coming, result)
@@ -66,3 +72,32 @@ def test_a_check_that_is_critical_now_and_then_only_needs_attention(code: int, r
         return look(at, rows=[f"plugin\tload\t{code}\t"])
 
     assert watch([0, code] * 4 + [0], guest, ["plugin\tload\t0\t"]).result == result
+
+
+def checks(*statuses: list[int], restarts: bool = False, unsteady: Iterable[tuple[str, str]] = ()) -> list[str]:
+    """Return the results of the checks of one patch; with ``restarts`` the server is restarted before each."""
+    baseline, results = Baseline(order_id="op-1", before=look(pid=1, since=-86_400)), []
+    for number, of_check in enumerate(statuses):
+        pid = 2 + number if restarts else 2
+        judgement = Judgement(begin_course(baseline, is_rolled_back=False), 0, set(unsteady), undoes_losses=True)
+        finish(judgement, of_check, lambda at, status, pid=pid: look(at, pid=pid, page=f"{status},text/html"))
+        baseline = replace(baseline, last=judgement.course.last, counts=judgement.relapses.counts)
+        results.append(judgement.result)
+    return results
+
+
+def test_the_checks_of_a_patch_have_one_count_and_a_clean_one_shows_the_repair() -> None:
+    results = checks([200, 503, 200], [502, 200], [502, 200], [502, 200], [200])
+    assert results == ["healthy", "degraded", "degraded", "broken", "healthy"]
+
+
+def test_a_page_that_fails_only_at_each_start_is_innocent() -> None:
+    assert checks([502, 200], [502, 200], [502, 200], restarts=True) == ["healthy"] * 3
+
+
+def test_a_restart_keeps_the_relapses_of_earlier_checks() -> None:
+    assert checks(*[[200, 502, 200]] * 3, restarts=True) == ["degraded", "degraded", "broken"]
+
+
+def test_a_page_that_was_unsteady_before_counts_only_when_it_stays_down() -> None:
+    assert checks([200, 502, 200], [502, 200], [502], unsteady=[("page", URL)]) == ["healthy", "healthy", "broken"]

@@ -20,7 +20,7 @@ from tests.unit.machine.procedure.health.test_lost_function import watch
 from tests.unit.machine.procedure.health.test_serving import OLD
 
 pytestmark = pytest.mark.process
-READER = compact(shell._part("logs/vocabulary.awk") + shell._part("log_lines/repeats"))
+READER = compact(shell._part("logs/vocabulary.awk") + shell._part("logs/repeats"))
 STORED, REJECTED = "[INFO] reading 17 stored", "[WARNING] request rejected"
 
 

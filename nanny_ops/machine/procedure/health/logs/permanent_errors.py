@@ -1,4 +1,4 @@
-"""Find the services that log an error of which one line is enough, such as a missing module; see ``telling.sh``."""
+"""Find the services that log an error which no wait mends, such as a missing module; see ``permanent_errors.sh``."""
 
 import re
 from collections.abc import Iterator
@@ -17,6 +17,8 @@ REPEATED = 10
 LOOKS = 3
 #: Seconds after its start within which a service opens its log file.
 OPENING = 60
+#: Seconds that a start is taken to last without systemd; the other init systems record only its end.
+STARTING = 5
 _WORDS = {
     "abi": "a part of it does not fit its runtime",
     "library": "a library or a symbol is missing",
@@ -28,7 +30,7 @@ _WORDS = {
 _DATABASE = re.compile(r"postgres|mariadb|mysql")
 
 
-class TellingError(NamedTuple):
+class PermanentError(NamedTuple):
     """An error that is enough by itself, and that its log did not have earlier."""
 
     #: The service or the log file.
@@ -38,42 +40,63 @@ class TellingError(NamedTuple):
     first: float
     last: float
     line: str
+    #: In a file: the latest time at which its last line can have been written; 0 in a look of an earlier release.
+    written_by: int = 0
 
 
-def in_files(look: Look) -> list[TellingError]:
-    """Return the telling errors that stand only near the end of a log file."""
-    rows = look.fields("telling_file", 5)
-    return [TellingError(path, kind, number(first), number(last), line) for path, kind, first, last, line in rows]
+def in_files(look: Look) -> list[PermanentError]:
+    """Return the permanent errors that stand only near the end of a log file."""
+    undated = [[*fields, "0", line] for *fields, line in look.fields("telling_file", 5)]
+    return [
+        PermanentError(path, kind, number(first), number(last), line, number(written_by))
+        for path, kind, first, last, written_by, line in (*undated, *look.fields("telling_file", 6))
+    ]
 
 
 def _begins(look: Look, tag: str, source: str) -> int:
-    """Return how far back a log with a telling error reaches; 0 if that is unknown."""
+    """Return how far back a log with a permanent error reaches; 0 if that is unknown."""
     return next((number(time) for name, time in look.fields(tag, 2) if name == source), 0)
 
 
 def find(course: Course, now: Look) -> Iterator[Finding]:
-    """Yield a finding for each telling error that a service has logged since the patch, and never before."""
+    """Yield a finding for each permanent error that a service has logged since the patch, and never before."""
     before = course.before
     for name, kind, first, last, line in now.fields("telling_journal", 5):
-        error = TellingError(name, kind, seconds_of(first), seconds_of(last), line)
+        error = PermanentError(name, kind, seconds_of(first), seconds_of(last), line)
         if _is_new_in_journal(course, now, error) and _counts(before, error.source, error):
             yield _finding(error.source, error)
     services = [item.name for item in before.services]
     for error in in_files(now):
-        name = next((name for name in services if now.is_log_of(name, error.source)), "")
+        name = _owner(services, now, error.source)
         if name and _is_new_in_file(course, now, name, error) and _counts(before, name, error):
             yield _finding(name, error)
 
 
-def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
+def _owner(services: list[str], now: Look, path: str) -> str:
+    """Return the service of a log file: ``apache2`` rather than ``apache-htcacheclean``. Empty if there is none."""
+    fitting = [name for name in services if now.is_log_of(name, path)]
+    return max(fitting, key=lambda name: name.removesuffix(".service") in path, default="")
+
+
+def _is_of_replaced_process(course: Course, now: Look, name: str, time: float) -> bool:
+    """Return whether a line is older than the watch, and than the last start of its service.
+
+    A process that has met a half-installed update says nothing about its successor.
+    """
+    unit = now.find(name)
+    if unit is None:
+        return False
+    began = next((seconds_of(at) for one, at in now.fields("start_began", 2) if one == unit.name), unit.started)
+    return time < min(began, unit.started, (course.first or now).time)
+
+
+def _is_new_in_journal(course: Course, now: Look, error: PermanentError) -> bool:
     before = course.before
     old = before.find(error.source)
     unit = now.find(error.source)
     if old is None or unit is None or not (old.is_up or old.on_demand):
         return False
-    # A process that met a half-installed update, and was replaced before the watch, says nothing about its successor.
-    watched_since = course.first.time if course.first else now.time
-    if error.last < min(unit.started, watched_since):
+    if _is_of_replaced_process(course, now, error.source, error.last):
         return False
     begins = _begins(now, "journal_begins", error.source)
     if begins and begins <= (old.started or before.time) + 1:
@@ -83,7 +106,7 @@ def _is_new_in_journal(course: Course, now: Look, error: TellingError) -> bool:
     return (is_repeated or _keeps_coming(course, error)) and not before.errors.get(error.source)
 
 
-def _is_new_in_file(course: Course, now: Look, name: str, error: TellingError) -> bool:
+def _is_new_in_file(course: Course, now: Look, name: str, error: PermanentError) -> bool:
     before = course.before
     path = error.source
     if path not in before.logs and not before.has("telling"):  # an earlier release has listed fewer files
@@ -92,11 +115,16 @@ def _is_new_in_file(course: Course, now: Look, name: str, error: TellingError) -
     was_rotated = now.logs.get(path, 0) < size_before
     if error.first < size_before and not was_rotated:
         return False
+    # A new line that seems older than the patch has a misleading stamp.
+    is_dated = error.written_by >= before.time > 0
+    margin = 0 if now.has_systemd else STARTING
+    if is_dated and _is_of_replaced_process(course, now, name, error.written_by + margin):
+        return False
     if _has_lost_previous_start(course, now, name, path) and not _keeps_coming(course, error):
         return False
     if now.boot == before.boot:
         return True
-    # A file has no times that could be read, and its lines from before the boot may be of a half-installed update.
+    # A line without a stamp of its own may still be from before the boot, and so of a half-installed update.
     return error.last >= (course.first or now).logs.get(path, 0)
 
 
@@ -110,11 +138,11 @@ def _has_lost_previous_start(course: Course, now: Look, name: str, path: str) ->
     return was_emptied or _begins(now, "file_begins", path) > old.started + OPENING
 
 
-def _keeps_coming(course: Course, error: TellingError) -> bool:
-    return len(course.tellings.get((error.source, error.line), ())) >= LOOKS
+def _keeps_coming(course: Course, error: PermanentError) -> bool:
+    return len(course.permanent_errors.get((error.source, error.line), ())) >= LOOKS
 
 
-def _counts(before: Look, name: str, error: TellingError) -> bool:
+def _counts(before: Look, name: str, error: PermanentError) -> bool:
     if error.kind == "schema" and _DATABASE.match(name):
         return False
     # The request of the look before the patch may have been the first ever to meet an old fault.
@@ -123,7 +151,7 @@ def _counts(before: Look, name: str, error: TellingError) -> bool:
     return error.kind in _WORDS and not (had_failing_page and listens)
 
 
-def _finding(name: str, error: TellingError) -> Finding:
+def _finding(name: str, error: PermanentError) -> Finding:
     # Only the evidence quotes the line, since the node's policy may forbid that.
     predicate = f"logs an error that it never had: {_WORDS[error.kind]}"
     item = Item("service", name, "running", unit=name)

@@ -1,1 +1,0 @@
-"""The reader of the lines that repeat in logs; ``activity`` judges them."""
