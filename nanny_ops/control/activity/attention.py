@@ -162,7 +162,9 @@ def _ceph_and_ha(fleet: Overview) -> Iterator[Item]:
         if shared.has_noout:
             advice = "Ceph rebuilds no lost copies until somebody runs 'ceph osd unset noout'."
             yield Item("warn", NODES, f"Ceph of cluster {name} has the flag noout", advice)
-        for node in shared.in_ha_maintenance if not fleet.maintenances else ():  # their own items have the mode
+        for node in shared.in_ha_maintenance:
+            if (cluster["id"], node) in fleet.drained_nodes:  # the item of its maintenance has the mode
+                continue
             advice = f"HA places no guest there until 'ha-manager crm-command node-maintenance disable {short(node)}'."
             yield Item("warn", NODES, f"Node {short(node)} is in HA maintenance mode", advice, topic="maintenance")
 

@@ -77,6 +77,8 @@ class Overview:
     maintenances: list[NamedOrder]
     #: By the id of each of those, and of one that was aborted by force: the settings and guests that it has left.
     left_by_maintenance: dict[str, list[str]]
+    #: The id of the cluster and the name of each node that a halted or paused maintenance has drained.
+    drained_nodes: set[tuple[str, str]]
     #: Ceph and HA by the id of their cluster, except while a maintenance is at work there.
     shared: dict[str, SharedServices]
     schedules: list[Schedule]
@@ -147,6 +149,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if row.state in STOPPED],
         left_by_maintenance=_left(tx, progress),
+        drained_nodes=_drained_nodes(progress),
         shared=_shared(tx, person, {found.scope for found in progress.values() if found.state == "running"}),
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
@@ -178,6 +181,11 @@ def _left(tx: Tx, progress: dict[str, maintenance_store.Progress]) -> dict[str, 
     return {
         key: guest.left(tx, [node]) for key, node in last.values() if node.drained and progress[key].state in at_rest
     }
+
+
+def _drained_nodes(progress: dict[str, maintenance_store.Progress]) -> set[tuple[str, str]]:
+    stopped = [found for found in progress.values() if found.state in STOPPED]
+    return {(found.scope, node.name) for found in stopped for node in found.nodes if node.drained}
 
 
 def _shared(tx: Tx, person: Person, busy: set[str]) -> dict[str, SharedServices]:

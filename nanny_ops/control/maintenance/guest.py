@@ -26,7 +26,8 @@ def update(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterReading) 
     node.name, node.guests = reading.node, maintenance_plan.locate(node.guests, reading)
     node.changed_settings, interrupted = reading.changed_settings, run.progress.interrupted
     if node.step in ("settle", "restore"):  # the restoration is the remedy for a guest that is away or down
-        return []
+        cut_off_guests = _cut_off_by_return(run, node)
+        return [gate("guests", cut_off_guests, "failed")] if cut_off_guests else []
     if node.step == "verify":  # an abort is the way out if a guest was stopped on purpose
         down = [] if run.progress.aborted_by else maintenance_plan.left_down(node.guests, interrupted)
         return [
@@ -116,6 +117,15 @@ def _cut_off(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
     if run.request.reboot != "never":
         staying = [guest.vmid for guest in node.guests if not guest.target]
         found += node_storage.cut_off_by_reboot(run.tx, agent, staying)
+    return found
+
+
+def _cut_off_by_return(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
+    """Return which running guests would lose their disks while a container migrates back."""
+    agent, found = maintenance_order.agent_of(run, node), []
+    for guest in node.guests:
+        if guest.kind == "lxc" and guest.running and guest.location not in ("", node.name):
+            found += node_storage.cut_off_by_restart(run.tx, agent, guest.vmid)
     return found
 
 

@@ -205,10 +205,10 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     run.withdraw_child("The maintenance was aborted.")
     run.progress.aborted_by, node = actor, run.node
     if force and node is not None and node.drained:
-        guest.locate(run.tx, node)
+        left = guest.left(run.tx, [node])
         node.reason = "The maintenance was aborted by force."
         later = f"The next maintenance of {node.name} undoes any setting that is left, but moves no guest back."
-        run.end(Outcome.CANCELLED, f"Aborted by {actor} with nothing undone. {later}")
+        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", *left, later]))
     else:
         step.rewind(run)
         run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")

@@ -107,7 +107,7 @@ class MaintenanceRun:
         self.reason, self.progress.scope = reason, ""
         self.order = lifecycle.move(self.tx, self.order, status, self.now, outcome=outcome.value, reason=reason)
         counts = verdicts.count(maintenance_verdict.of(self.tx, self.order, node) for node in self.progress.nodes)
-        told = " ".join([reason, *drain_changes.left(self.progress.nodes)])
+        told = " ".join([reason, *(one for one in drain_changes.left(self.progress.nodes) if one not in reason)])
         self.emit("ended", outcome=outcome.value, verdict_counts=counts, reason=told)
 
     def judge(self, node: MaintenanceNode) -> TargetVerdict:

@@ -242,12 +242,13 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
 def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> None:
     place = maintenance_order.place_of(maintenance_order.agent_of(run, node))
     repair_check.record(run.tx, place, scan, scan, run.now)
+    is_broken = _is_broken(run, place) and not run.request.policy.repair  # a repair is judged after its patch
     if why := _why_not_drained(run, node, scan, report):
         node.guests, node.kept_stopped, node.notes = [], [], []
         run.finish_node(node, "failed", why)
     elif run.dry:
         node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
-        if _is_broken(run, place):
+        if is_broken:
             node.notes.append(f"{BROKEN} The maintenance will halt before it is drained.")
         closed = _describe(node.gates)
         run.finish_node(node, "failed" if closed else "done", closed)
@@ -256,7 +257,7 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
         run.finish_node(node, "done", _why_no_work(run, node, scan, report))
     else:
         run.go(node, "check")
-        if _is_broken(run, place):
+        if is_broken:
             run.halt(node, f"{BROKEN} If you resume, it is patched and may be rebooted all the same.")
 
 
@@ -271,7 +272,7 @@ def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: Stored
 
 def _is_broken(run: MaintenanceRun, place: Place) -> bool:
     """Return whether an earlier patch has left a node broken that this maintenance could reboot."""
-    if run.request.halt_on != "verdict" or run.request.reboot == "never" or run.request.policy.repair:
+    if run.request.halt_on != "verdict" or run.request.reboot == "never":
         return False
     return condition.at(run.tx, place).state == "needs_repair"
 
@@ -320,6 +321,10 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
     if run.request.halt_on == "verdict" and verdict.level in DOWN and not run.progress.aborted_by:
         outlook = "It is not rebooted until you resume." if node.step == "confirm" else ""
         run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())} {outlook}".strip())
+    elif node.step == "confirm" and run.request.policy.repair and not run.progress.aborted_by:
+        place = maintenance_order.place_of(maintenance_order.agent_of(run, node))
+        if _is_broken(run, place):
+            run.halt(node, f"{BROKEN} It is not rebooted until you resume.")
 
 
 def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:

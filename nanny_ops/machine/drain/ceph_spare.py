@@ -25,17 +25,17 @@ def objection(cluster: ClusterAccess, status: Row) -> Objection | None:
     if cluster.standalone:
         return None
     listed = cluster.api.get("cluster/ceph/metadata")
-    hosts = {service: dict(key.split("@", 1) for key in listed.get(service) or ()) for service in ("mon", "mds")}
-    hosts["osd"] = {str(osd["id"]): osd.get("hostname", "") for osd in listed["osd"]}
-    # A daemon need not have the name of its node.
+    hosts = {service: [key.split("@", 1) for key in listed.get(service) or ()] for service in ("mon", "mds")}
+    hosts["osd"] = [(str(osd["id"]), osd.get("hostname", "")) for osd in listed["osd"]]
+    # A daemon need not have the name of its node, and one that has moved may be listed with two hosts.
     own = {
-        service: sorted(name for name, host in found.items() if host.partition(".")[0] == cluster.node)
+        service: sorted({name for name, host in found if host.partition(".")[0] == cluster.node})
         for service, found in hosts.items()
     }
     if found := _for_monitors(cluster, status, own["mon"]) or _for_osds(cluster, status, own["osd"]):
         return found
     if refusal := _refusal(cluster, "mds", own["mds"]):
-        has_others = len(own["mds"]) < len(hosts["mds"])
+        has_others = any(name not in own["mds"] for name, _host in hosts["mds"])
         return Objection(refusal, "" if has_others else "Add a metadata server on another node")
     return None
 

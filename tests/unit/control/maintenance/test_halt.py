@@ -144,6 +144,8 @@ def test_a_forced_abort_blames_no_kernel_and_a_maintenance_without_updates_undoe
     assert "kernel" not in mail
     assert "failed" not in mail
     assert AWAY in admin.status()
+    for text in (HA_MODE, AWAY, "noout"):
+        assert text in site.after().reason
 
     site.machines["pve1"].packages, site.machines["pve1"].reboot_required = {}, False
     site.patch("pve2", "pve1")
@@ -171,3 +173,17 @@ def test_the_status_has_degraded_data_and_left_settings_but_no_harmless_warning(
     site.report("main", body={"ceph": ceph, "ha": [mode]})
     for text in ("main is degraded", "main has the flag noout", "pve3 is in HA maintenance mode"):
         assert text in admin.status()
+
+
+@pytest.mark.usefixtures("ceph")
+def test_a_halt_does_not_hide_the_ha_mode_of_another_node(site: Site) -> None:
+    admin = Admin(site)
+    site.machines["pve1"].service_changes = [SOCKET]
+    site.patch("pve1")
+    assert site.after().state == "halted"
+    modes = [{"kind": "lrm", "node": name, "status": f"{name} (maintenance mode, Sat)"} for name in ("pve1", "pve3")]
+    site.report("main", body={"ha": [{"id": f"lrm:{mode['node']}", **mode} for mode in modes]})
+    status = admin.status()
+    assert HA_MODE in status
+    assert "pve3 is in HA maintenance mode" in status
+    assert "pve1 is in HA maintenance mode" not in status

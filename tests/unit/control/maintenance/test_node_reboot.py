@@ -198,3 +198,17 @@ def test_a_rollout_reboots_no_node_while_its_guest_serves_running_disks(site: Si
     rollout(site)
     site.run()
     assert site.begun("reboot") == rebooted
+
+
+def test_a_container_does_not_migrate_back_under_the_disks_of_a_client_that_has_started(site: Site) -> None:
+    share(site, "web1", "lxc")
+    site.report("web2", status="stopped")
+    site.patch("pve1", with_local_disks=True, restart_containers=True, reboot="never")
+    site.reach("patch")
+    site.report("web2", status="running")
+    halted = site.after()
+    assert "first stop web2" in halted.reason
+    assert halted.nodes[0].guests[0].location != "pve1"
+    site.report("web2", status="stopped")
+    site.do("resume")
+    assert site.after().outcome == "ok"

@@ -40,7 +40,6 @@ def test_a_broken_node_is_not_rebooted_by_default(nodes: Nodes) -> None:
     [
         (False, {}, "halted"),
         (True, {}, "completed"),
-        (False, {"policy": {"mode": "apply", "repair": True}}, "completed"),
         (False, {"halt_on": "outcome"}, "completed"),
         (False, {"reboot": "never"}, "completed"),
     ],
@@ -58,6 +57,25 @@ def test_the_next_maintenance_halts_before_it_drains_a_node_that_is_still_broken
     assert nodes.after().state == state
     if state == "halted":
         assert nodes.changes() == []
+        nodes.do("resume")
+        assert nodes.after().nodes[0].rebooted
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("is_repaired", "state"), [(False, "halted"), (True, "completed")])
+def test_a_repair_patches_a_broken_node_and_reboots_only_a_repaired_one(nodes: Nodes, is_repaired, state) -> None:
+    node = nodes.machines["pve1"]
+    node.service_changes = [replace(SOCKET, kind="service", name="nfs-server.service", how="failed")]
+    nodes.patch("pve1", reboot="never", halt_on="outcome")
+    nodes.run()
+    node.service_changes, node.packages, node.healthy = [], {"tzdata": "2"}, False
+    nodes.patch("pve1", policy={"mode": "apply", "repair": True})
+    nodes.reach("confirm")
+    if is_repaired:
+        node.reported = {"boot_services": ["nfs-server.service"]}
+    ended = nodes.after()
+    assert (ended.state, ended.nodes[0].patched, ended.nodes[0].rebooted) == (state, True, is_repaired)
+    if not is_repaired:
         nodes.do("resume")
         assert nodes.after().nodes[0].rebooted
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.drain import ceph, ceph_spare
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.machine.drain.gate import read_gate
@@ -98,3 +99,18 @@ def test_the_gate_names_the_cause_and_advises_no_mute_that_would_not_open_it(tmp
     assert [text for text in words if text not in found.reason] == []
     assert "mute" not in found.reason
     assert "unset noout" not in found.reason
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("service", ["mon", "mds"])
+def test_a_daemon_that_is_also_listed_with_another_host_is_asked_about(tmp_path: Path, service: str) -> None:
+    pve = SimulatedPve(tmp_path, "9.2")
+    pve.state.ceph, cluster = Ceph(**LAYOUT), pve.access()
+    status = ceph.read_status(cluster)
+    replies = {
+        "cluster/status": cluster.api.get("cluster/status"),
+        "cluster/ceph/metadata": {"osd": [], service: {"a@pve1": {}, "a@pve2": {}}},
+        "nodes/pve1/ceph/cmd-safety": {"safe": False},
+    }
+    cluster.api.get = lambda path, **_more: replies[path]
+    assert f"cannot spare {service}.a" in ceph_spare.objection(cluster, status).reason
