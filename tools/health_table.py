@@ -46,7 +46,7 @@ _DEGRADED_SERVICES: Rows = {
     "A check of your own warns, or a process beside the main one of a service is suspended.": (WRONG,),
     "A service keeps ending without a failure, or no longer logs its regular successes.": (RETRYING,),
     "The clients of a restarted MQTT or AMQP broker, or all three or more of an unknown service, stay away.": (SILENT,),
-    "A service keeps writing new errors to the journal or to its log file in `/var/log`.": (RETRYING,),
+    "A service keeps writing new errors to the journal or to its log file.": (RETRYING,),
     "A service logs a [permanent error](#permanent-errors) that its log never had.": (ONCE_MORE,),
     "A timer or worker has stopped while the update has enabled a new unit, or another job has failed.": (ONCE_MORE,),
 }

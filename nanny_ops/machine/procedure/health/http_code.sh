@@ -4,7 +4,7 @@
 #
 #   has   PID http|device           it has the code of a web server, or a serial line or a printer open
 #   says  PID PORT http|hint|other  it names the port in a URL, beside a word such as "web", or beside another protocol
-export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
+export LC_ALL=C
 cd /proc || exit
 deadline=$(($(date +%s) + 45))
 addresses="$(uname -n) $(ip -o address show | awk '{ sub(/\/.*/, "", $4); printf "%s ", $4 }')"
@@ -83,7 +83,7 @@ own_words() {
         [ ! -f "$pid/fd/$file" ] || { head -c 30000 "$pid/fd/$file"; tail -c 30000 "$pid/fd/$file"; }
     done
     container=$(grep -m 1 -oE '[0-9a-f]{64}' "$pid/cgroup" | head -n 1)
-    if [ -n "$container" ] && grep -qsx dockerd "$(cat /var/run/docker.pid)/comm"; then
+    if [ -n "$container" ] && docker_runs; then
         timeout 3 docker logs "$container" 2>&1 | head -n 300
     elif [ "$unit" != - ]; then
         timeout 3 journalctl -q -b -o cat "_SYSTEMD_UNIT=$unit" "_PID=$pid" | head -n 300

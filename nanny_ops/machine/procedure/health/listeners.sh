@@ -11,12 +11,11 @@
 #   own       UNIT                                  it runs, and was not installed as a part of the distribution
 #
 # What cannot be read in time is left out. Such a port is not asked, and the report says so.
-export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
+export LC_ALL=C
 # A simulated guest of the lab must not be given the processes of its host.
 cd "${NANNY_ROOT:-}/proc" || { echo end; exit; }
 containers='' deadline=$(($(date +%s) + 30))
-# Asking an engine that was stopped on purpose would start it through its socket.
-if grep -qsx dockerd "$(cat /var/run/docker.pid)/comm" && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then
+if docker_runs && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then
     fields='ports {{.State.Pid}} {{range $in, $all := .NetworkSettings.Ports}}{{range $all}}{{.HostPort}}:{{$in}} {{end}}{{end}}{{println}}'
     fields=$fields'{{range $k, $v := .Config.Labels}}{{printf "label %.200q=%.400q\n" $k $v}}{{end}}'
     containers=$(timeout 10 docker container inspect -f "$fields" $ids | sed 's/^label "/label /')

@@ -137,7 +137,9 @@ class Look:
         return self.has_systemd or (owner is not None and owner.has_status and owner.pid != 0)
 
     def is_log_of(self, name: str, path: str) -> bool:
-        """Return whether a log file is named after a service, or gets its output."""
+        """Return whether a log file is named after a service, or gets its output; a container's is only its own."""
+        if writers := [writer for writer, file in self.fields("container_log", 2) if file == path]:
+            return name in writers
         return is_log_of(name, path) or self.has("output", name, path)
 
     @property

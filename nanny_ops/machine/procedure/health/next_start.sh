@@ -76,5 +76,8 @@ done <<END
 $services
 END
 output_files | awk '{ print "output\t" $1 "\t" $2 }'
+find_open_logs
+# shellcheck disable=SC2154
+printf '%s\n' "$held_logs" | sed -n 's/^\(container:[^ ]*\) /container_log	\1	/p' | head -n 60
 log_files | tr '\n' '\0' | xargs -0 -r stat -c 'log	%n	%s'
 echo end

@@ -11,10 +11,14 @@ from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact
 
 #: Which service has which test of its configuration; it is put before the scripts that ask.
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
+_LOG_FILES = ("docker", "logs/places", "logs/log_files")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
     "containers": ("docker",),
-    "listeners": ("sites",),
+    "http_code": ("docker",),
+    "listeners": ("docker", "sites"),
+    "network/network": ("docker",),
+    "start": ("docker",),
     "logs/sources": (
         "docker",
         "logs/places",
@@ -22,12 +26,12 @@ _PARTS = {
         *(f"logs/{name}.awk" for name in ("shares", "vocabulary", "stamps", "entries", "events")),
         *(f"logs/{name}.awk" for name in ("cron", "course", "tallies")),
     ),
-    "next_start": ("config_tests", "logs/log_files", "needs"),
+    "next_start": ("config_tests", *_LOG_FILES, "needs"),
     "runtimes": ("needs",),
     "owners": ("file_owners",),
     "uses": ("file_owners",),
     "plugins": ("own_program",),
-    "signs": ("logs/log_files", "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
+    "signs": (*_LOG_FILES, "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
 }
 #: The scripts that ask the init system, through the functions in the folder ``init``.
 _ASK_INIT = (

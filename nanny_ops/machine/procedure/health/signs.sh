@@ -23,7 +23,9 @@ if [ "${1:-}" = --no-logs ]; then
     echo end
     exit
 fi
-find /var/log -maxdepth 2 -type f -mtime -1 \( -name '*.log' -o -name '*_log' -o -name '*.err' \) ! -name '*access*' -size +0 | head -n 40 |
+find_open_logs
+# These errors count without a success that they replace, so the words are fewer than those of vocabulary.awk.
+log_files -mtime -1 -size +0 | head -n 40 |
     while read -r file; do
         size=$(stat -c %s "$file") || continue
         start=$((size > 16000 ? size - 16000 : 0))

@@ -2,7 +2,6 @@
 # Start services and containers once more. Arguments: their names, as a look has them; after --running, those of
 # services that run.
 [ "$1" != --running ] || { shift; restart_services "$@"; exit; }
-export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
 containers=''
 for name; do
     shift

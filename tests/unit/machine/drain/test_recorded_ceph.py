@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.drain import ceph, ceph_spare
 from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
+from nanny_ops.machine.drain import ceph, ceph_spare
 from nanny_ops.machine.drain.gate import read_gate
 from tests.fakes.simulated_pve import SimulatedPve
 from tests.support.tree import ROOT

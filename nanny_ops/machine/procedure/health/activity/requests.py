@@ -52,6 +52,8 @@ def _habits(before: Look) -> Iterator[tuple[str, Repeat]]:
         name = habit.source
         if name.startswith("/"):
             name = next((name for name in services if before.is_log_of(name, habit.source)), "")
+        if name in before.containers and habit.form != "request":  # a new image may change all other lines
+            continue
         unit = before.find(name)
         if unit is not None and habit.last >= unit.started:
             yield name, habit

@@ -111,6 +111,9 @@ def _is_new_in_file(course: Course, now: Look, name: str, error: PermanentError)
     path = error.source
     if path not in before.logs and not before.has("telling"):  # an earlier release has listed fewer files
         return False
+    # An old file may be found only now, as when its service has just opened it.
+    if path not in before.logs and 0 < _begins(now, "file_created", path) < before.time:
+        return False
     size_before = before.logs.get(path, 0)
     was_rotated = now.logs.get(path, 0) < size_before
     if error.first < size_before and not was_rotated:

@@ -133,6 +133,7 @@ permanent_in_files() { # the time of the patch
                     written_by(next_stamp[key]), said[key] }')
         [ -n "$rows" ] || continue
         files=$((files + 1)) name=${file##*/}
+        stat -c 'file_created	%n	%W' "$file"
         older_copies -exec stat -c '%W %Y' {} + | tr ' ' '\n' | grep -x '[1-9][0-9]*' | sort -n |
             FILE=$file awk 'NR == 1 { print "file_begins\t" ENVIRON["FILE"] "\t" $0 }'
         {

@@ -92,10 +92,9 @@ repeats_reader='
 recent_journal() {
     log_of_all $(($(date +%s) - 3600)) 3000
 }
-# Print their lines in the form of the journal. Asking an engine that was stopped on purpose would start it.
+# Print their lines in the form of the journal.
 recent_containers() (
-    grep -qsx dockerd "/proc/$(cat "${NANNY_ROOT:-}/var/run/docker.pid")/comm" || exit 0
-    export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
+    docker_runs || exit 0
     end=$(($(date +%s) + 8))
     for name in $(timeout 5 docker ps --format '{{.Names}}' | grep -x '[A-Za-z0-9_.-]*' | sort | head -n 40); do
         [ "$(date +%s)" -lt $end ] || break
@@ -103,7 +102,7 @@ recent_containers() (
     done
 )
 recent_files() {
-    { find /var/log -maxdepth 2 -type f -name '*access*log' -mmin -15; log_files -mmin -15 ! -name dpkg.log ! -path '*/apt/*'; } | head -n 20
+    { watched_files -name '*access*log' -mmin -15; log_files -mmin -15 ! -name dpkg.log ! -path '*/apt/*'; } | head -n 20
 }
 repeats() { # the checksums of the kinds that are printed in any case
     {

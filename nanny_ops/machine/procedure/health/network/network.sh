@@ -11,7 +11,7 @@
 #   net  listens PORT                    beside loopback
 #   net  neighbour ADDRESS               a machine with which it has exchanged packets, perhaps hours ago
 #   net  read
-export LC_ALL=C HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
+export LC_ALL=C
 # A simulated guest of the lab must not be given the network of its host.
 if [ -n "${SIMULATED_GUEST:-}" ] || ! cd "${NANNY_ROOT:-}/proc" || [ ! -r net/fib_trie ]; then echo end; exit; fi
 
@@ -46,8 +46,7 @@ resolvers() {
 }
 
 owners() {
-    # Asking an engine that was stopped on purpose would start it through its socket.
-    if grep -qsx dockerd "$(cat /var/run/docker.pid)/comm" && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then
+    if docker_runs && ids=$(timeout 10 docker ps -q | head -n 100) && [ -n "$ids" ]; then
         timeout 10 docker container inspect -f 'container {{.State.Pid}} {{.Name}} {{.HostConfig.NetworkMode}}' $ids
     fi
     [ -d /run/systemd/system ] || service_processes | sed 's/^/script /'

@@ -192,3 +192,16 @@ def check_php_update(before: Look, healthy: Look, without_module: Look) -> None:
 def test_a_recorded_update_of_php_is_healthy_until_the_last_start_lacks_a_module() -> None:
     recorded = lzma.decompress((ROOT / "tests/recorded/php-update-looks.json.xz").read_bytes())
     check_php_update(*msgspec.json.decode(recorded, type=list[Look]))
+
+
+@pytest.mark.parametrize(("created", "result"), [(-86_400, "healthy"), (0, "degraded")])
+def test_a_file_that_the_first_look_has_not_listed_counts_only_if_it_is_new(created: int, result: str) -> None:
+    rows = [GROWN, dated(0), f"file_created\t{LOG}\t{PATCH + created}"]
+    assert watch(server(-20, rows=["telling"], **OLD), lambda at: server(at, rows=rows))[0] == result
+
+
+def test_a_log_in_a_volume_belongs_to_its_container_and_not_to_the_engine() -> None:
+    path = "/var/lib/docker/volumes/data/_data/error.log"
+    seen = server(rows=[f"container_log\tcontainer:shop\t{path}"])
+    assert seen.is_log_of("container:shop", path)
+    assert not seen.is_log_of("docker.service", path)

@@ -6,8 +6,10 @@ from itertools import cycle
 
 import pytest
 
+from nanny_ops.machine.procedure.health import fetching
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.course import Course, begin_course
+from nanny_ops.machine.procedure.health.fetching import Checked
 from nanny_ops.machine.procedure.health.judgement import Judgement
 from nanny_ops.machine.procedure.health.look import Look
 from tests.unit.machine.procedure.health.test_judgement import URL, look
@@ -101,3 +103,10 @@ def test_a_restart_keeps_the_relapses_of_earlier_checks() -> None:
 
 def test_a_page_that_was_unsteady_before_counts_only_when_it_stays_down() -> None:
     assert checks([200, 502, 200], [502, 200], [502], unsteady=[("page", URL)]) == ["healthy", "healthy", "broken"]
+
+
+@pytest.mark.parametrize(("status", "found"), [(200, []), (429, []), (503, []), (502, [URL])])
+def test_further_requests_before_the_patch_find_an_unsteady_page(monkeypatch, status: int, found: list[str]) -> None:
+    replies = (Checked(problem="", page=f"page {URL} {one},text/html - -") for one in (200, status, 200))
+    monkeypatch.setattr(fetching, "_request", lambda _context, chosen, _listens: [next(replies) for _ in chosen])
+    assert fetching.unsteady_pages(None, look()) == found

@@ -156,7 +156,7 @@ def container_rows(its_shell: list[str], line: str, at: int) -> list[str]:
     script = READER
     script += f"""
         recent_journal() {{ :; }}; recent_files() {{ :; }}; date() {{ echo {PATCH + at}; }}
-        grep() {{ [ "$2" = dockerd ] || command grep "$@"; }}
+        docker_runs() {{ :; }}
         timeout() {{ if [ "$3" = ps ]; then echo db; else echo "$0" >&2; fi; }}
         repeats"""
     argv, environ = [*its_shell, "-c", script, log], {"PATH": path_for(its_shell)}
