@@ -201,7 +201,7 @@ def test_each_fault_is_seen_and_its_repair_ends_the_finding(guest: ServerGuest) 
     assert guest.findings(Course(before)) == {}
 
 
-def test_permanent_errors_error_in_the_journal_counts_only_if_it_is_new(guest: ServerGuest) -> None:
+def test_permanent_error_in_the_journal_counts_only_if_it_is_new(guest: ServerGuest) -> None:
     unit = r"""
 printf '#!/bin/sh\ncat /etc/worker.says\nexec sleep 999\n' | write /usr/local/bin/worker 755
 printf '[Service]\nExecStart=/usr/local/bin/worker\n' >/etc/systemd/system/worker.service; systemctl daemon-reload

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
 from nanny_ops.protocol.logic import drain_changes
@@ -183,6 +184,7 @@ def test_a_halt_does_not_hide_the_ha_mode_of_another_node(site: Site) -> None:
     assert site.after().state == "halted"
     modes = [{"kind": "lrm", "node": name, "status": f"{name} (maintenance mode, Sat)"} for name in ("pve1", "pve3")]
     site.report("main", body={"ha": [{"id": f"lrm:{mode['node']}", **mode} for mode in modes]})
+    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", last_seen=site.now))
     status = admin.status()
     assert HA_MODE in status
     assert "pve3 is in HA maintenance mode" in status

@@ -72,7 +72,7 @@ def test_a_repair_patches_a_broken_node_and_reboots_only_a_repaired_one(nodes: N
     nodes.patch("pve1", policy={"mode": "apply", "repair": True})
     nodes.reach("confirm")
     if is_repaired:
-        node.reported = {"boot_services": ["nfs-server.service"]}
+        node.boot_services = ["nfs-server.service"]
     ended = nodes.after()
     assert (ended.state, ended.nodes[0].patched, ended.nodes[0].rebooted) == (state, True, is_repaired)
     if not is_repaired:

@@ -205,3 +205,15 @@ def test_a_log_in_a_volume_belongs_to_its_container_and_not_to_the_engine() -> N
     seen = server(rows=[f"container_log\tcontainer:shop\t{path}"])
     assert seen.is_log_of("container:shop", path)
     assert not seen.is_log_of("docker.service", path)
+
+
+@pytest.mark.process
+@each_shell
+def test_the_watch_reads_the_shared_places_but_no_data_of_a_database(tmp_path: Path, its_shell: list[str]) -> None:
+    logs = ["held/app.log", "srv/shop/logs/error.log", "var/log/apache2/error.log"]
+    for name in [*logs, "var/lib/store/000003.log", "var/log/apache2/access.log", "var/log/apache2/error.log.1"]:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    command = shell._part("logs/places") + shell._part("logs/log_files")
+    command += 'NANNY_ROOT=$1 held_logs="app $1/held/app.log"; output_files() { :; }; log_files'
+    assert sorted(run(its_shell, command, tmp_path)) == [f"{tmp_path}/{name}" for name in logs]
