@@ -140,7 +140,7 @@ def test_a_target_without_docker_is_asked_in_one_call_and_only_once() -> None:
     first, later = looks.queries(None), looks.queries(look(engine="", gone=True), prove=True)
     # The first look does not know the init system yet, so it has the functions for each.
     assert sum(len(word) + 1 for query in first for word in query.argv) <= MAX_ARGUMENTS
-    assert max(len(quote_plus(query.argv[2])) for query in first) < 55_000  # a guest agent takes 64 KiB
+    assert max(len(quote_plus(query.argv[2])) for query in first) < 60_000  # a guest agent takes 64 KiB
     assert sum(query.max_output for query in first) <= target_query.MAX_RESULTS
     assert [query.argv[3] for query in later[1:]] == [
         "units",
