@@ -36,7 +36,20 @@ printf '#!/usr/bin/env python3\nimport os, yaml\n' | write /usr/local/bin/report
 echo '0 0 30 2 * root /usr/local/bin/report' >/etc/cron.d/report
 own_unit export.service '[Service]' Type=oneshot ExecStart=/opt/export/run
 own_unit export.timer '[Timer]' OnActiveSec=1d '[Install]' WantedBy=timers.target
-start php8.2-fpm nginx memcached cron export.timer
+mkdir /mnt/small; mount -t tmpfs -o size=64k small /mnt/small
+for name in absent denied; do echo {} | write /srv/input/$name; done
+echo Offer >/usr/share/site/offer.html
+job() {
+    own_unit $1.timer '[Timer]' OnActiveSec=1d '[Install]' WantedBy=timers.target
+    printf '#!/bin/sh\npython3 /usr/local/bin/report\n%s\n' "$2" | write /usr/local/bin/$1 755
+    own_unit $1.service '[Service]' Type=oneshot User=nobody ExecStart=/usr/local/bin/$1
+}
+job absent 'cat /srv/input/absent'
+job denied 'cat /srv/input/denied'
+job edited true
+job full 'cp /etc/passwd /mnt/small && rm /mnt/small/passwd'
+job peer 'curl -fsS "$(cat /tmp/peer)"'; echo http://localhost/ >/tmp/peer
+start php8.2-fpm nginx memcached cron {export,absent,denied,edited,full,peer}.timer
 mkdir /srv/new; cd /srv/new
 for name in smarty3 jq python3-yaml memcached; do
     dpkg-deb --raw-extract "$(ls $DEBS/${name}_*.deb | head -n 1)" $name
@@ -51,12 +64,26 @@ for name in */; do sed -i 's/^Version: .*/Version: 100/' $name/DEBIAN/control; d
 DAY = """
 sleep 3
 for turn in 1 2 3 4 5 6; do
-    ask http://localhost/notes/ || true
+    ask http://localhost/notes/ http://localhost/offer.html || true
     ask --user-agent scanner "http://localhost/$RANDOM.php" "http://localhost/notes/?turn=$turn" || true
 done
-systemctl start export || true
+systemctl start export absent denied edited full peer || true
 sleep 2
 """
+#: Each of these fails at its first use after the patch, and each job imports an updated module.
+TROUBLES = """
+rm /srv/input/absent /usr/share/site/offer.html; chmod 600 /srv/input/denied; echo false >>/usr/local/bin/edited
+cat /dev/zero >/mnt/small/filler || true; echo http://localhost:9/ >/tmp/peer
+"""
+CAUSES = {
+    "absent.service": "/srv/input/absent does not exist",
+    "denied.service": "may not use /srv/input/denied",
+    "edited.service": "/usr/local/bin/edited was changed",
+    "full.service": "is full",
+    "peer.service": "could not be reached",
+    "GET /offer.html": "offer.html does not exist",
+    "memcached.service": "/etc/memcached.conf was changed",
+}
 UPDATES = ("smarty3", "jq", "python3-yaml", "memcached")
 REQUEST, JOB, CACHE = "GET /notes/", "export.service", "memcached.service"
 
@@ -98,19 +125,25 @@ def a_service_that_the_admin_has_stopped_is_no_regression(week: RealWeek) -> Non
 
 def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: RealWeek) -> None:
     week.guest.sh(": >/var/log/nginx/access.log; journalctl --rotate; sleep 2; journalctl --vacuum-time=1s")
-    week.guest.sh(DAY)
+    week.guest.sh(TROUBLES + DAY)
     week.guest.sh(
         "echo --unknown >>/etc/memcached.conf; systemctl kill memcached; within 90 systemctl is-failed memcached"
     )
     recent = patch_reading.compared(week.guest, week.period(), week.play.now())
     found = week.firm()
     blamed = {subject: [one.name for one in blame.judge(found[subject]).likely] for subject in found}
-    assert blamed == {REQUEST: ["smarty3"], JOB: ["jq"]}
+    assert blamed == {REQUEST: ["smarty3"], JOB: ["jq"]}, found
     assert "jq" not in [one.name for one in found[REQUEST].suspects]
     assert {one.key for one in found.values()} <= set(recent.current)
-    assert "/etc/memcached.conf was changed" in week.judged(CACHE).reason
     assert "turn=" not in str(week.period())
     assert week.guest.sh("systemctl is-failed memcached") == "failed"
+
+
+def everyday_troubles_are_notes_with_their_real_causes(week: RealWeek) -> None:
+    judged = {one.subject: blame.judge(one) for one in week.check().regressions}
+    for subject, cause in CAUSES.items():
+        assert judged[subject].level == "note"
+        assert cause in judged[subject].reason
 
 
 def the_symptoms_end_once_the_old_versions_are_used(week: RealWeek) -> None:
@@ -132,4 +165,5 @@ def test_regressions_are_found_by_day_and_end_with_their_repair(
         the_patch_passes_and_lists_the_users_of_its_updates(week)
         a_service_that_the_admin_has_stopped_is_no_regression(week)
         each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week)
+        everyday_troubles_are_notes_with_their_real_causes(week)
         the_symptoms_end_once_the_old_versions_are_used(week)

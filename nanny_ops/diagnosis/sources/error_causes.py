@@ -11,7 +11,7 @@ DISK_FULL = "no space left|quota exceeded|disk (is )?full|ENOSPC"
 READ_ONLY = "read-only file ?system"
 DISK_ERROR = "input/output error|stale (nfs )?file handle"
 NO_MEMORY = r"out of memory|cannot allocate|\boom\b|MemoryError|memory size of .* exhausted"
-KILLED = r"\b9/KILL|signal:? 9\b|SIGKILL|\bstatus=137\b"
+KILLED = r"\b9/KILL|signal:? (9|KILL)\b|SIGKILL|\bstatus=137\b"
 UNREACHABLE = (
     "connection refused|no route to host|host is (down|unreachable)|ECONNREFUSED|EHOSTUNREACH|connection timed? ?out"
     r"|(failed to|could ?n.t) connect to (\S+ port|server$)|no live upstreams|no server (is )?available"
@@ -27,13 +27,23 @@ NO_FORK = "can(no|')t (fork|start new thread)|fork.*(fail|unavailable)"
 ABSENT = r"no such|not found|not exist|n't exist|cannot find|failed to locate|ENOENT|missing|bad interp"
 DENIED = r"permission denied|EACCES|not (?:readable|writable)|access denied"
 _REJECTED = r"password authentication failed|NOAUTH|WRONGPASS|(returned error:|HTTP Error) (40[134]|429|5\d\d)"
+#: How clients that give no address name a server, by its usual port.
+PRODUCTS = {
+    3306: r"mysql|mariadb|\[HY000\] \[2002\]",
+    5432: r"postgres|psycopg|pg_connect|pgsql|PG::",
+    6379: "redis",
+    11211: "memcache",
+    27017: "mongo",
+    5672: "amqp|rabbit",
+    1883: "mqtt",
+}
 #: Errors of a program's code, which neither its settings nor a peer would cause. Case matters here.
 _DEFECT = re.compile(
     r"\b(?:Import|ModuleNotFound|Syntax|Indentation|Name|Attribute|Type|Reference|UnboundLocal|Assertion|Recursion"
     r"|Load|NoMethod|NoSuchMethod|NoClassDefFound|UnsatisfiedLink)Error\b(?!.*JSON)|PHP Parse error|Uncaught Error\b"
-    r"|[Uu]ndefined (?:symbol|function|method|subroutine|constant)|Can't locate|Cannot find module|a nil value"
+    r"|[Uu]ndefined (?:symbol|function|method|subroutine|constant|(?:\w+ )?class)|Can't locate|Cannot find module"
     r"|error while loading shared libraries|version `[^']+' not found|[Aa]ssertion .*fail|^panic: runtime error"
-    r"|[Ss]egmentation fault|segfault|(?:SIG|/)(?:SEGV|ABRT|ILL|BUS)\b"
+    r"|a nil value|[Ss]egmentation fault|segfault|(?:SIG|/)(?:SEGV|ABRT|ILL|BUS)\b"
 )
 _EXCEPTION = re.compile(r"\w(?:Error|Exception)\b|Uncaught | in /\S+\.py$")
 
@@ -80,6 +90,11 @@ def in_lines(lines: Iterable[str]) -> Cause | None:
         if any(says(expression, line) for line in errors):
             return cause
     return NO_ANSWER if any(map(decisive_line.blames_another, errors)) else None
+
+
+def names_database(line: str) -> bool:
+    """Return whether an error speaks of a server that keeps data."""
+    return says("|".join([*PRODUCTS.values(), r"sqlstate|\bsql\b|database|ldap"]), line)
 
 
 def is_defect(line: str) -> bool:

@@ -32,16 +32,6 @@ _SYSTEM = re.compile(
 )
 _WRITES = re.compile(r"(?i)writ|creat|\bsav(?:e|ing)\b|mkdir|bind|connect|append|lock|\.log\b|\.pid\b")
 _USER = r"""(?i)(?:getpwnam\(|unknown user|invalid user|no such user|bad user name|uid for user)[ :'"]*([a-z_][\w-]*)"""
-#: How clients that give no address name a server, by its usual port.
-_PRODUCTS = {
-    3306: r"mysql|mariadb|\[HY000\] \[2002\]",
-    5432: r"postgres|psycopg|pg_connect|pgsql|PG::",
-    6379: "redis",
-    11211: "memcache",
-    27017: "mongo",
-    5672: "amqp|rabbit",
-    1883: "mqtt",
-}
 
 
 @dataclass(frozen=True)
@@ -174,7 +164,9 @@ def _check_server(survey: Survey, unit: Unit, text: str) -> Check:
     if not re.search(r"(?i)refused|no such file|connect|gone away", text):
         return Check()
     given = local_servers.server_in(text)
-    usual = (("localhost", port) for port, names in _PRODUCTS.items() if re.search(names, text, re.IGNORECASE))
+    usual = (
+        ("localhost", port) for port, names in error_causes.PRODUCTS.items() if re.search(names, text, re.IGNORECASE)
+    )
     address = given or next(usual, None)
     if not address or re.search(r"(?i)\bbind|listen", text) or not local_servers.is_local(survey, address):
         return Check()

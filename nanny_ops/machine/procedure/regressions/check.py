@@ -58,6 +58,7 @@ def record(context: JobContext) -> None:
     result = RegressionCheck(unread=[plain(text)[:1024] for text in dict.fromkeys(unread)][:MAX_ENTRIES])
     if period is not None:
         result = replace(result, patch_ids=[patch.id for patch in period.patches], regressions=period.reported)
+        result = replace(result, unwatched=[text[:1024] for text in period.unwatched])
     context.remember(regression_check=result)
 
 
@@ -76,7 +77,7 @@ def read_logs(target: Commands, period: Period, unread: list[str], *, may_read: 
     found = events.read(period.good_days, logs[0], period.patches)
     unread += found.unread
     seen = replace(seen, symptoms=found.symptoms, has_read_logs=found.is_read)
-    return replace(period, good_days=found.good_days), seen
+    return replace(period, good_days=found.good_days, unwatched=found.unwatched), seen
 
 
 def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, unread: list[str]) -> Period | None:

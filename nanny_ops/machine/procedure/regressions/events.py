@@ -28,6 +28,7 @@ class Counted:
     is_read: bool
     #: Whether nothing has begun to fail, not even too seldom for a symptom.
     is_calm: bool
+    unwatched: list[str]
 
 
 def query(days: GoodDays, look: Look, known: Sequence[Regression] = ()) -> Query:
@@ -51,7 +52,8 @@ def read(days: GoodDays, answer: QueryResult, patches: Sequence[ObservedPatch] =
     found = symptoms.symptoms(logged, days.events, later_patches=later)
     is_calm = bool(logged.time) and not any(map(_has_begun_to_fail, found))
     converted = [_to_symptom(one) for one in found]
-    return Counted(with_events(days, logged.before), converted, logged.unread, bool(logged.time), is_calm)
+    days = with_events(days, logged.before)
+    return Counted(days, converted, logged.unread, bool(logged.time), is_calm, logged.unwatched)
 
 
 def with_events(days: GoodDays, others: Sequence[Events]) -> GoodDays:

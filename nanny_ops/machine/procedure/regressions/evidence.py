@@ -17,6 +17,8 @@ from nanny_ops.protocol.regression import COUNTED, Regression, SuspectedUpdate
 
 #: Changes that are named beside one symptom.
 MAX_CHANGES = 8
+#: Seconds after which a service that logs no successes is taken to have been used; from Saturday they cover Monday.
+FIRST_USE = 3 * 86_400
 
 
 def candidates(period: Period, symptom: Symptom, now: datetime) -> list[ObservedPatch]:
@@ -84,6 +86,9 @@ def _has_worked(symptom: Symptom, patch: ObservedPatch, services: Sequence[str],
     began = seconds(symptom.regression.since)
     units = (look.find(name) for name in services if name in patch.not_restarted)
     loaded_at = max((unit.started for unit in units if unit and patch.ended < unit.started <= began), default=0)
-    if symptom.regression.signal in COUNTED:
-        return symptom.worked_at >= max(patch.ended, loaded_at)
-    return not loaded_at  # the health check of the patch has seen each state
+    signal, in_use_since = symptom.regression.signal, max(patch.ended, loaded_at)
+    if signal not in COUNTED:
+        return not loaded_at  # the health check of the patch has seen each state
+    if signal in ("process", "error_line") and began > in_use_since + FIRST_USE:
+        return True
+    return symptom.worked_at >= in_use_since

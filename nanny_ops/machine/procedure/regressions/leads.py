@@ -46,21 +46,20 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
     # The packages of cron itself are not those of its jobs.
     service = regression.subject if regression.subject.startswith(CRON) else regression.service
     services = [service] if service else []
-    servers = neighbours.databases(good) if service else neighbours.servers(good)
+    servers = [] if service else neighbours.servers(good)
     if regression.signal in OF_THE_WEB:
         services = [*neighbours.backends(good, service)[:MAX_OTHERS], *services]
     beside = [one for name in services for one in seen.symptoms if _is_error_of(name, one.regression, regression)]
     if regression.signal in OF_THE_WEB and beside and beside[0].regression.service != service:
-        services, servers = [beside[0].regression.service], [service, *servers]  # the proxy only passes it on
+        services, servers = [beside[0].regression.service], [service]  # the proxy only passes it on
     elif symptom.status in NOT_FOUND and not updater_suspects.serve_only_themselves([service]):
         services, servers = services[:-1], [service]  # a web server has no pages of its own
     clue, last_errors = _own_log(target, good, patch, regression) if seen.may_read_logs else (None, [])
-    # The quote of a state is the answer to our own question.
-    quote = regression.quote if regression.signal in COUNTED else ""
-    logged = [*symptom.errors, *(one.regression.quote for one in beside)]
-    logged = [quote, *logged] if regression.signal in ("error_line", "process") else [*logged, quote]
+    logged = _logged(symptom, beside)
     errors = list(dict.fromkeys(filter(None, [clue.line if clue else "", *logged, *last_errors])))
-    clue = clue or _as_clue(services, list(filter(None, logged)), symptom.paths)
+    if any(map(error_causes.names_database, errors)):
+        servers += neighbours.databases(good)
+    clue = clue or _as_clue(services, logged, symptom.paths)
     if regression.signal in ("request", "error_line") and symptom.worked_at < patch.ended and seen.may_read_logs:
         at_start = _start_error(target, good, patch, services)
         if at_start and (error_causes.is_defect(at_start.line) or not (symptom.errors or beside)):
@@ -71,6 +70,21 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         clue=clue,
         errors=errors,
     )
+
+
+def _logged(symptom: Symptom, beside: Sequence[Symptom]) -> list[str]:
+    """Return the errors that the counts have for a symptom, the most telling first."""
+    regression = symptom.regression
+    lines = list(symptom.errors)
+    if symptom.status in NOT_FOUND:
+        lines.sort(key=lambda line: not error_causes.says(error_causes.ABSENT, line))
+    if regression.signal != "request" or not lines:  # a server's other errors belong to other requests
+        lines += [one.regression.quote for one in beside]
+    if regression.signal in ("error_line", "process"):
+        lines.insert(0, regression.quote)
+    elif regression.signal in COUNTED:  # the quote of a state is the answer to our own question
+        lines.append(regression.quote)
+    return list(filter(None, lines))
 
 
 def _is_error_of(service: str, other: Regression, symptom: Regression) -> bool:

@@ -29,6 +29,8 @@ SLACK = 5
 _PATH = re.compile(r"(?<![\w./*:-])/[\w.@+-]+/[\w.@+/-]{0,200}\w", re.ASCII)
 #: An update may remove a file in these places, or begin to ask for one.
 _OF_PACKAGES = re.compile(r"/(usr/(?!local/)|lib|s?bin/|etc/|run/|proc/|sys/|dev/|var/(lib|cache|log|run|spool)/)")
+#: The mount points below which each program writes.
+_SHARED = ("/", "/tmp", "/var")  # noqa: S108  only compared
 _KILLED = 128 + signal.SIGKILL
 
 
@@ -159,7 +161,10 @@ class Circumstances:
             yield error_causes.WAS_KILLED
         if any(map(error_causes.is_defect, self.leads.errors)):
             return
-        yield from (Cause(f"{path} is full.", is_certain=False) for path in self.around.full)
+        for path in self.around.full:
+            is_named = path != "/" and any(path in line for line in self.leads.errors)
+            if is_named or path in _SHARED:
+                yield Cause(f"The disk of {path} is full.", is_certain=is_named)
         if self.symptom.status in (HTTPStatus.BAD_GATEWAY, HTTPStatus.GATEWAY_TIMEOUT):
             yield error_causes.NO_ANSWER
         if self.symptom.status in NOT_FOUND:

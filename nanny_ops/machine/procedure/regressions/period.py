@@ -109,6 +109,8 @@ class Period:
     #: When each package was last found in another version.
     changed_at: dict[str, int] = field(default_factory=dict)
     regressions: list[Regression] = field(default_factory=list)
+    #: As in ``RegressionCheck``, by the last reading of the logs.
+    unwatched: list[str] = field(default_factory=list)
     #: When each downgrade began and ended.
     downgrades: list[tuple[int, int]] = field(default_factory=list)
 
