@@ -8,7 +8,7 @@ from nanny_ops.control.advisories import fixes
 from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.patching.failure import failure_history, regressions
+from nanny_ops.control.patching.failure import condition, failure_history, regressions
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol import downgrade
@@ -55,8 +55,9 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
 def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
     """Return the likely packages and the possible ones; those of a suspicion count only without a worse fault."""
     own, known = failure_history.of(machine.status), regressions.open_at(tx, machine.place)
-    likely, possible = (list(own.likely), own.candidates or own.search.guessed) if own.damage else ([], [])
-    if own.damage or any(one.is_regression for one in known):
+    is_broken = condition.needs_repair_check(own)
+    likely, possible = (list(own.likely), own.candidates or own.search.guessed) if is_broken else ([], [])
+    if is_broken or any(one.is_regression for one in known):
         known = [one for one in known if one.is_regression]
     for one in known:
         likely += one.likely
