@@ -25,10 +25,19 @@ def offers(text: str) -> list[list[str]]:
 
 def updates(text: str) -> set[str]:
     """Return the packages that a text calls likely or the cause, and those whose downgrade it offers by name."""
-    text = " ".join(text.split())
-    lists = [found for charge in _CHARGES for found in re.findall(charge, text)]
-    names = {update.split()[0].rstrip(".:") for found in lists for update in re.split(_AND, found)}
+    names = _listed(text, *_CHARGES)
     for words in offers(text):
         if "--search" not in words:
             names.update(word.partition("=")[0] for word in words[3:] if re.fullmatch(_NAME, word))
+    return names
+
+
+def held(text: str) -> set[str]:
+    """Return the packages that a text keeps from other guests."""
+    return _listed(text, rf"[Oo]ther guests and hosts (?:do not get|skip) ({_UPDATES})")
+
+
+def _listed(text: str, *patterns: str) -> set[str]:
+    lists = [found for pattern in patterns for found in re.findall(pattern, " ".join(text.split()))]
+    names = {update.split()[0].rstrip(".:") for found in lists for update in re.split(_AND, found)}
     return {name for name in names if not name.isdigit()}  # as in "and 3 more"

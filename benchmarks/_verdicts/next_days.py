@@ -86,11 +86,14 @@ def _note_finding(guest: Guest, trial: Trial, event: str = "") -> None:
     holds = site.get("/api/package-exceptions?active=true&suspects=true&limit=100").json()["items"]
     orders = site.get(f"/api/patches?vmid={guest.vmid}&limit=1").json()["items"]
     report = site.get(f"/api/patches/{orders[0]['id']}").json()["report"] if orders else None
+    story = record["story"] or {}
+    # The list has a suspect only while it is pending somewhere, and a scenario has no second guest.
+    held = {hold["package"] for hold in holds} | blamed.held(story.get("outlook", ""))
     finding = Finding(
         event=event,
         is_regressed=record["condition"]["state"] == "regressed",
-        story=record["story"] or {},
-        held=sorted({hold["package"] for hold in holds}),
+        story=story,
+        held=sorted(held),
         check=report.get("regression_check") if report else None,
     )
     earlier = sum(len(one.mails) for one in trial.findings)

@@ -12,6 +12,8 @@ from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
 from benchmarks._verdicts.trial import Trial, saved_trials
+from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.protocol.verdict import Breakage
 from tests.support.tree import ROOT
 
 HARMFUL = Scenario(file=Path("known/a.sh"), harmful=True, guilty="app", cause="No module")
@@ -109,6 +111,17 @@ def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mai
 )
 def test_an_update_is_blamed_if_it_is_called_likely_or_the_cause_or_is_offered_by_name(text: str, names: str) -> None:
     assert blamed.updates(text) == set(names.split())
+
+
+def test_the_outlook_of_a_story_names_the_holds() -> None:
+    outlook = "Meanwhile, other guests and hosts do not get at 3. Other guests and hosts skip cron 3, curl 7 once."
+    assert blamed.held(outlook) == {"at", "cron", "curl"}
+    assert not blamed.held("No update is held back for this.")
+
+
+def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:
+    assert blamed.updates(held_versions.cause([("app", "1.1")], "guest")) == {"app"}
+    assert blamed.updates(Breakage(package="app", version="1.1", why="named").suspect) == {"app"}
 
 
 def test_a_good_morning_is_wrong_if_a_mail_blames_a_package_of_another_source() -> None:
