@@ -11,5 +11,5 @@ setup() {
     note_serving
     ! for name in $packages; do runs "$name" || echo "No service of $name runs."; done | grep .
 }
-runs() { systemctl show --property SubState $(units_of "$1") | grep -qx SubState=running; }
+runs() { systemctl show --property SubState $(dpkg --listfiles "$1" | grep -oP '/systemd/system/\K[^/@]+\.service$') | grep -qx SubState=running; }
 clients() { :; }
