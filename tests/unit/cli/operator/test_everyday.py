@@ -122,7 +122,7 @@ tzdata   1.0   2027a  no""",
 110 shop on n1: rolled back.
   shop.service has failed.
   shop.service said: "No module cart"
-  Suspect: shop 2.0 (likely: it owns the failing service).
+  Suspect: shop 2.0 (possible: it owns the failing service).
 Next: 'nanny-ops patch 110 --exclude shop' installs the 2 other updates.
 Details: nanny-ops patch show ORDER""",
     ),
@@ -143,7 +143,7 @@ Details: nanny-ops patch show ORDER""",
 110 shop on n1: the rehearsal failed; nothing was changed.
   On the clone: shop.service has failed.
   shop.service said: "No module cart"
-  Suspect: shop 2.0 (likely: it owns the failing service).
+  Suspect: shop 2.0 (possible: it owns the failing service).
 Next: 'nanny-ops patch 110 --exclude shop --rehearse' installs the 1 other update.
 Details: nanny-ops patch show ORDER""",
     ),

@@ -52,7 +52,7 @@ IMPORT = "line 3, in main: from basket import total"
 LOG = SavedEvidence(
     subject=SERVICE, kind="log", text=f"webshop at 192.0.2.7 starts with --token hunter2\n{IMPORT}\n{ERROR}", line=ERROR
 )
-GUESS = "cart 2 (likely: it owns the failing service)"
+GUESS = "cart 2 (possible: it owns the failing service)"
 CAUSE = "cart 2 has dropped the module basket."
 ANSWER = resolution(
     CAUSE, evidence=[ERROR, "The disk is on fire.", GUESS, IMPORT], resolution_plan="Import cart.basket.\nPatch again."
@@ -145,7 +145,7 @@ def sent_to(model: Model) -> str:
 async def test_the_model_gets_the_masked_evidence_the_suspects_and_the_changes(night: Night) -> None:
     model, jobs = Model(ANSWER), len(night.fleet.jobs)
     await night.explainer(model).round()
-    wanted = (ERROR, IMPORT, "cart 2 (likely", "upgrade curl 1 to 2", "store/cache: redis:7 (7.2 to 7.4)")
+    wanted = (ERROR, IMPORT, "cart 2 (possible", "upgrade curl 1 to 2", "store/cache: redis:7 (7.2 to 7.4)")
     assert [text for text in wanted if text not in sent_to(model)] == []
     assert [text for text in ("webshop", "192.0.2.7", "hunter2") if text in sent_to(model)] == []
     night.fleet.run(HOUR)

@@ -29,7 +29,7 @@ from nanny_ops.protocol.drain import ClusterReading, DrainDisk
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import PruneResult, Removal
-from nanny_ops.protocol.regression import Regression
+from nanny_ops.protocol.regression import Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
@@ -154,7 +154,8 @@ def with_history(**fields: Any) -> Callable[[Tx], None]:
 
 
 def with_regression(*, is_weak: bool) -> Callable[[Tx], None]:
-    symptom = Regression(key="k", signal="service", subject="nginx.service", is_weak=is_weak)
+    signal, suspects = "error_line" if is_weak else "service", [SuspectedUpdate(name="nginx", why="unit")]
+    symptom = Regression(key="k", signal=signal, subject="nginx.service", is_defect=False, suspects=suspects)
     return with_history(regressions=[KnownRegression(symptom=symptom, found_at=NOW, last_seen_at=NOW)])
 
 

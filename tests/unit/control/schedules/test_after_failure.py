@@ -278,7 +278,7 @@ def test_the_first_report_says_what_the_next_run_does(fleet: PackagedFleet) -> N
     fleet.schedule()
     assert (
         "rolled back Before the rollback: app.service has failed. "
-        "Suspect: shop 2 (likely: it owns the failing service). "
+        "Suspect: shop 2 (possible: it owns the failing service). "
         "Next: the next run holds back shop 2, and installs the 3 other updates."
     ) in fleet.night()
 

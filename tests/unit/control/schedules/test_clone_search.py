@@ -175,7 +175,7 @@ def test_without_a_clone_that_fails_alike_the_next_night_holds_the_suspect_back(
     fleet.schedule()
     text, shop = fleet.night(), fleet.guests["shop"]
     assert (fleet.begun(), len(shop.tries), fleet.pending()) == (["shop"], clones, {"shop": ALL})
-    for words in (": 1 rolled back", "Suspect: shop 2 (likely", f"The search on clones has ended early. {why}"):
+    for words in (": 1 rolled back", "Suspect: shop 2 (possible", f"The search on clones has ended early. {why}"):
         assert words in text
     assert holds(fleet) == {"shop": "It is suspected of having broken shop."}
     assert "proven" not in text + fleet.night()

@@ -120,7 +120,7 @@ def test_a_broken_clone_names_cause_and_suspect_and_has_changed_nothing() -> Non
     assert (verdict.level, verdict.changed, verdict.marks()) == ("failed", False, ["with a clone left"])
     assert verdict.headlines()[1:] == [
         "On the clone: shop.service has failed.",
-        "Suspect: shop 2 (likely: it owns the failing service).",
+        "Suspect: shop 2 (possible: it owns the failing service).",
     ]
 
 
