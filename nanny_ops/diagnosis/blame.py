@@ -47,19 +47,27 @@ def judge(symptom: Regression) -> Blame:
     reason, suspects = _evidence(symptom)
     if not suspects:
         return Blame("note", symptom.other_cause or reason)
-    is_close = bool(_close(suspects))
+    doubts = _doubts(symptom, suspects)
+    # A program that had worked also ends for a cause around it.
+    if len(doubts) > 1 or (symptom.other_cause and reason == OF_UPDATED_PROGRAM):
+        return Blame("note", symptom.other_cause or " ".join(doubts))
+    named = _one_update([one for one in suspects if one.why == "named"], suspects)
+    if doubts:
+        likely = [] if symptom.other_cause else named
+        return _as_of_now(symptom, Blame("suspicion", f"{reason} {doubts[0]}", suspects, likely))
+    return _as_of_now(symptom, Blame("regression", reason, suspects, named or _one_update(suspects, suspects)))
+
+
+def _doubts(symptom: Regression, suspects: Sequence[SuspectedUpdate]) -> list[str]:
+    """Return what weakens the evidence. One doubt leaves a suspicion, and two leave a note."""
+    found = []
+    if symptom.signal == "error_line":
+        found.append("Only its log shows a trouble.")
+    if not _close(suspects):
+        found.append("Its own program was not updated, and no error points at an update.")
     if symptom.other_cause:
-        if reason == OF_UPDATED_PROGRAM or not is_close:
-            return Blame("note", symptom.other_cause)
-        reason = f"{reason} But the cause may lie elsewhere. {symptom.other_cause}"
-        return _as_of_now(symptom, Blame("suspicion", reason, suspects))
-    if not is_close:
-        reason = f"{reason} But its own program was not updated, and no error points at an update."
-        return _as_of_now(symptom, Blame("suspicion", reason, suspects))
-    likely = _one_update([one for one in suspects if one.why == "named"], suspects)
-    if symptom.signal == "error_line":  # nothing is known to fail
-        return _as_of_now(symptom, Blame("suspicion", reason, suspects, likely))
-    return _as_of_now(symptom, Blame("regression", reason, suspects, likely or _one_update(suspects, suspects)))
+        found.append(f"The cause may also lie elsewhere. {symptom.other_cause}")
+    return found
 
 
 def _evidence(symptom: Regression) -> tuple[str, list[SuspectedUpdate]]:

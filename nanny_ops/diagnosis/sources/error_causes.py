@@ -22,11 +22,13 @@ EXPIRED = "certificate (has |is )?(expired|not yet valid)"
 IN_USE = r"address (already )?in use|EADDRINUSE|port.{0,20} already (in use|allocated)"
 LOCKED = "is locked|(get|acquire|obtain|take) .{0,20}lock|lock.{0,30}(held|timeout|timed out)"
 TOO_MANY_CLIENTS = "too many clients|connection slots are reserved|Too many connections"
+SERVER_REFUSES = r"(?-i:\b(MISCONF|READONLY|NOAUTH|OOM command|LOADING Redis)\b)|read-only (transaction|option)"
+SERVER_GONE = "server has gone away|(?-i:Lost connection to)|server closed the connection|Connection closed by server"
 TOO_MANY_FILES = "too many open files"
 NO_FORK = "can(no|')t (fork|start new thread)|fork.*(fail|unavailable)"
 ABSENT = r"no such|not found|not exist|n't exist|cannot find|failed to locate|ENOENT|missing|bad interp"
 DENIED = r"permission denied|EACCES|not (?:readable|writable)|access denied"
-_REJECTED = r"password authentication failed|NOAUTH|WRONGPASS|(returned error:|HTTP Error) (40[134]|429|5\d\d)"
+_REJECTED = r"password authentication failed|WRONGPASS|(returned error:|HTTP Error) (40[134]|429|5\d\d)"
 #: How clients that give no address name a server, by its usual port.
 PRODUCTS = {
     3306: r"mysql|mariadb|\[HY000\] \[2002\]",
@@ -72,9 +74,9 @@ _CAUSES = {
     IN_USE: Cause("Its port is in use.", is_certain=False),
     READ_ONLY: Cause("A file system is read-only for it.", is_certain=False),
     f"{TOO_MANY_FILES}|{NO_FORK}": Cause("It has reached its limit of files or processes.", is_certain=False),
-    _REJECTED: Cause("A server that it needs has refused it.", is_certain=False),
+    f"{_REJECTED}|{SERVER_REFUSES}": Cause("A server that it needs has refused it.", is_certain=False),
     DENIED: Cause("It lacks a permission.", is_certain=False),
-    "timed out|is unreachable": NO_ANSWER,
+    f"{SERVER_GONE}|timed out|i/o timeout|is unreachable": NO_ANSWER,
 }
 
 

@@ -41,6 +41,7 @@ def names(updates: list[SuspectedUpdate]) -> str:
         ([], {}, "note", blame.USES_NO_UPDATE),
         ([TLS], {}, "suspicion", blame.AT_FIRST_USE),
         ([APP], {"signal": "error_line"}, "suspicion", blame.AT_FIRST_USE),
+        ([TLS], {"signal": "error_line"}, "note", "Only its log"),
         ([APP], {"signal": "error_line", "has_worked": True}, "note", blame.HAD_WORKED),
     ],
 )

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.diagnosis.sources import decisive_line
+from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import container_suspects, look, shell, suspects, updater_suspects
@@ -31,11 +31,7 @@ _NO_JOURNAL = (
     "In a container, journald may need the feature nesting."
 )
 #: How a client passes on that its server refuses it, or has gone.
-_OF_ITS_SERVER = re.compile(
-    r"\b(?:MISCONF|READONLY|NOAUTH|OOM command|LOADING Redis)\b|server has gone away|Lost connection to"
-    r"|[Tt]oo many (?:connections|clients)"
-    r"|server closed the connection|Connection closed by server|in a read-only transaction|--read-only option"
-)
+_OF_ITS_SERVER = f"{error_causes.SERVER_REFUSES}|{error_causes.SERVER_GONE}|{error_causes.TOO_MANY_CLIENTS}"
 
 
 class Said(NamedTuple):
@@ -153,7 +149,7 @@ def _at_fault(said: Sequence[Said], servers: Sequence[str]) -> list[str]:
 
 
 def _blames_another(line: str) -> bool:
-    return decisive_line.blames_another(line) or _OF_ITS_SERVER.search(line) is not None
+    return decisive_line.blames_another(line) or error_causes.says(_OF_ITS_SERVER, line)
 
 
 def _is_clue(one: Said) -> bool:

@@ -8,7 +8,8 @@ from datetime import UTC, datetime
 #: Before the name of a program that Supervisor runs.
 SUPERVISED = "supervisor:"
 _SECONDS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86_400}
-_TIMESTAMP = "%a %Y-%m-%d %H:%M:%S UTC"
+#: How systemd prints a time.
+TIMESTAMP = "%a %Y-%m-%d %H:%M:%S UTC"
 #: Jobs that lose nothing by a reboot.
 _HOUSEKEEPING = re.compile(r"systemd-|man-db|fstrim|e2scrub|[pm]locate|phpsessionclean|fwupd|motd|dnf-makecache|nanny-")
 #: The states of Supervisor, as those of systemd.
@@ -151,8 +152,8 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         restarts=number(row["restarts"]),
         failures=number(row["failures"].strip()),
         pid=number(row["pid"]),
-        started=seconds_of(row["started"], _TIMESTAMP),
-        ended=seconds_of(row["ended"], _TIMESTAMP),
+        started=seconds_of(row["started"], TIMESTAMP),
+        ended=seconds_of(row["ended"], TIMESTAMP),
         exit_status=number(row["status"]),
         start_timeout=sum(int(n) * _SECONDS[word] for n, word in re.findall(r"(\d+)(ms|min|s|h|d)\b", row["timeout"])),
         restarts_itself=row["restart"] not in ("", "no"),

@@ -50,9 +50,12 @@ class Surroundings:
 def look_around(target: Commands, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
     """Ask the target about the files of some services, and about those that their errors name."""
     containers = [name.removeprefix(CONTAINER) for name in leads.services if name.startswith(CONTAINER)]
-    named = [] if containers else list(dict.fromkeys(_PATH.findall(" ".join(leads.errors))))
-    words = [f"own={path}" for path in own_paths[:MAX_PATHS]] + [f"named={path}" for path in named[:MAX_PATHS]]
-    words += [f"container={name}" for name in containers]
+    named = list(dict.fromkeys(_PATH.findall(" ".join(leads.errors))))[:MAX_PATHS]
+    words = [f"own={path}" for path in own_paths[:MAX_PATHS]]
+    for name in containers:
+        words += [f"container={name}", *(f"mounted={path}" for path in named)]
+    if not containers:
+        words += [f"named={path}" for path in named]
     files = (Path(shell.__file__).with_name("docker.sh"), Path(__file__).with_suffix(".sh"))
     script = compact("".join(file.read_text("ascii") for file in files))
     query = Query(argv=["sh", "-c", script, "other_causes", str(since), *words], seconds=30, max_output=40_000)
@@ -116,7 +119,12 @@ class Circumstances:
 
     def _changes(self) -> Iterator[Cause]:
         regression = self.symptom.regression
+        # A program that ends, or has faulty code, may have loaded an earlier change only now.
+        is_program_at_fault = regression.signal == "process" or any(map(error_causes.is_defect, self.leads.errors))
+        outlived_until = 0 if is_program_at_fault else self.symptom.worked_at - SLACK
         for change in reversed(self.later_changes()):
+            if seconds(change.at) < outlived_until:
+                continue
             if seconds(change.at) <= seconds(regression.since) + SLACK:
                 yield Cause(f"{change.name} was changed before it began, and not by a patch.")
             elif regression.signal in ("process", "error_line") and change.at >= regression.last_at:

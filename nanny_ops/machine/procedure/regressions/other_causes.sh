@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2086,SC2016
 # Print what else may explain a symptom; other_causes.py reads the rows. It reads no file's content.
 # Arguments: the time of the patch, then own=PATH (a script, unit or folder of the service), named=PATH (from its
-# error) and container=NAME. Follows health/docker.sh.
+# error), container=NAME, and mounted=PATH (from the error of that container). Follows health/docker.sh.
 export LC_ALL=C
 since=$1
 shift
@@ -16,17 +16,24 @@ edits() {
         sort | head -n 40
 }
 # The times of the last change of a file's attributes and of its content; also for its folder, or the nearest that exists.
-named() {
-    path=$1
-    timeout 3 stat -L -c "present %Z %Y $1" "$1"
+named() { # the path in the error, and that in the target
+    path=$2
+    timeout 3 stat -L -c "present %Z %Y $1" "$2"
     is_absent=$?
     [ $is_absent -le 1 ] || return 0
     while path=${path%/*} && [ -n "$path" ] && [ ! -e "$path" ]; do :; done
-    if [ $is_absent = 1 ]; then stat -L -c "absent %Y $1" "$path/"; else stat -L -c 'folder %Z %Y %n' "$path/"; fi
+    if [ $is_absent = 1 ]; then stat -L -c "absent %Y $1" "$path/"; else stat -L -c "folder %Z %Y ${1%/*}/" "$path/"; fi
+}
+# Of a container's files, only those in its mounts are the admin's; the others come with its image.
+mounted() {
+    printf '%s\n' "$mounts" | while read -r _ inside source; do
+        case $1/ in "${inside:--}"/*) named "$1" "$source${1#"$inside"}" ;; esac
+    done
 }
 container() {
     docker_runs || return 0
-    timeout 5 docker container inspect -f '{{range .Mounts}}{{if eq .Type "bind"}}{{println .Source}}{{end}}{{end}}' -- "$1" |
+    mounts=$(timeout 5 docker container inspect -f '{{range .Mounts}}{{if .Source}}{{println .Type .Destination .Source}}{{end}}{{end}}' -- "$1")
+    printf '%s\n' "$mounts" | sed -n 's/^bind [^ ]* //p' |
         grep -vE '^/(proc|sys|dev|run|var/run|etc/(localtime|timezone))?(/|$)|\.(db|sqlite3?|log)$|^$' | head -n 5 | while read -r source; do edits "$source"; done
     timeout 5 docker events --since "$since" --until 0s -f event=die -f "container=$1" --format 'died {{.Time}} {{.Actor.Attributes.exitCode}}' | tail -n 1
 }
@@ -34,7 +41,8 @@ container() {
 for word; do
     case $word in
         own=*) edits "${word#*=}" ;;
-        named=*) named "${word#*=}" ;;
+        named=*) named "${word#*=}" "${word#*=}" ;;
+        mounted=*) mounted "${word#*=}" ;;
         container=*) container "${word#*=}" ;;
     esac
 done

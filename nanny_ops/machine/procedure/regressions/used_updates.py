@@ -97,7 +97,17 @@ def ranked(
         if one.name in known and one.why in ("named", "logged"):
             is_named = points and one.why == "named" and bare(one.name) not in suspects.BY_WORDS
             ties.append((one.name, "named" if is_named else "logged"))
+    ties += [(name, "logged") for name, why in ties if why == "dependency" and clue and _speaks_of(clue.line, name)]
     return [Suspect(name=name[:255], version=versions[name][:255], why=why) for name, why in ties if why]
+
+
+def _speaks_of(line: str, package: str) -> bool:
+    """Return whether an error has the word for a library, as ``SSL_accept`` has for ``libssl3``."""
+    library = re.match(r"lib([a-z]{3,})", package)
+    if library is None or library[1] == "systemd":
+        return False
+    words = "(open)?ssl|(gnu)?tls" if library[1] in ("ssl", "gnutls") else library[1]
+    return re.search(rf"(?i)(?<![a-z/.])({words})(?![a-z/])", line) is not None
 
 
 def _tie(use: uses.Use, servers: Sequence[str]) -> str:

@@ -63,6 +63,8 @@ def _is_regular_success(habit: Repeat, name: str, before: Look) -> bool:
     """Return whether a habit tells of a success, and cannot come from the starts and questions of earlier tries."""
     if any(answer.unit == name for answer in before.all_answers.values()):
         return False
+    if habit.lines * habit.longest_gap < habit.last - habit.first:  # bursts, as of downloads, have pauses anyway
+        return False
     return habit.form == "line" and habit.tone == "good" and _repeats_since_start(habit, name, before)
 
 

@@ -9,7 +9,7 @@ from nanny_ops.diagnosis.profile import Item
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import ONCE_MORE, Finding, loss
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.unit import number, seconds_of
+from nanny_ops.machine.procedure.health.unit import TIMESTAMP, number, seconds_of
 
 #: Seconds between two lines which show that an error is not only logged at a start.
 REPEATED = 10
@@ -86,8 +86,10 @@ def _is_of_replaced_process(course: Course, now: Look, name: str, time: float) -
     unit = now.find(name)
     if unit is None:
         return False
-    began = next((seconds_of(at) for one, at in now.fields("start_began", 2) if one == unit.name), unit.started)
-    return time < min(began, unit.started, (course.first or now).time)
+    began = [seconds_of(at, TIMESTAMP) for one, at in now.fields("start_began", 2) if one == unit.name]
+    # systemd may fail to guess the main process of a daemon, and then has no time for it.
+    started = min(filter(None, [*began, unit.started]), default=0)
+    return time < min(started, (course.first or now).time)
 
 
 def _is_new_in_journal(course: Course, now: Look, error: PermanentError) -> bool:

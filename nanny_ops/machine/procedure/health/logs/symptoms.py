@@ -25,7 +25,7 @@ MAX_OF_SERVICE = 3
 #: Error lines that are told of one symptom.
 MAX_ERRORS = 3
 #: Occasions from which on an error line repeats.
-REPEATED = 3
+REPEATED = 2
 #: Runs before the patch above which the next run of a job comes soon enough to wait for it.
 FREQUENT = 100
 #: Seconds that one burst of restarts may take.

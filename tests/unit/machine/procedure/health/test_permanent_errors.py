@@ -119,6 +119,7 @@ CASES = {
     "a line of the replaced process in its file": (lambda at: [GROWN, dated(-1)], "healthy"),
     "a line of the last start in its file": (lambda at: [GROWN, dated(0)], "degraded"),
     "a line in its file before the daemon has forked": (lambda at: [GROWN, dated(-3), began(-3)], "degraded"),
+    "a line in its file before a slow start": (lambda at: [GROWN, dated(-4), began(-3)], "healthy"),
     "a line before the daemon has forked": (lambda at: [logged(-3, -3), WHOLE, began(-3)], "degraded"),
     "a new line with a stamp from before the patch": (lambda at: [GROWN, dated(-3600)], "degraded"),
     "an old line in its file": (lambda at: [f"log\t{LOG}\t900", in_file(499)], "healthy"),

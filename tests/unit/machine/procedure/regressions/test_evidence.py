@@ -61,7 +61,8 @@ def test_a_peer_that_was_away_hides_no_fault_that_shows_afterwards(guest: Guest)
     assert guest.judged(JOB).level == "regression"
 
 
-def test_a_job_that_had_worked_with_the_update_blames_none(guest: Guest) -> None:
+def test_a_job_that_had_worked_with_an_update_and_an_edit_blames_neither(guest: Guest) -> None:
+    guest.edits = [f"edited {guest.now()} /etc/export.conf"]
     for works in (True, False, False, False):
         guest.run_job(works=works)
     assert guest.judged(JOB) == blame.Blame("note", blame.HAD_WORKED)
@@ -128,10 +129,13 @@ def test_the_earlier_days_count_although_the_patch_removes_their_log(guest: Gues
         ("undefined symbol in /usr/sbin/doord", "door", set()),
         ("NameError: name 'x' is not defined in /usr/lib/parser.py", "parser", {"named", "module"}),
         ("yaml.ScannerError: mapping values are not allowed in /usr/lib/parser.py", "parser", {"logged", "module"}),
+        ("SSL_accept error from a client", "libssl3", {"logged", "dependency"}),
+        ("cannot parse /etc/ssl/notes.txt", "libssl3", {"dependency"}),
         ("invalid time zone", "tzdata", set()),
     ],
 )
 def test_an_error_only_ranks_the_updates_that_its_service_uses(line: str, owner: str, ties: set) -> None:
     clue = SavedEvidence(subject=APP, kind="log", text=line, line=line)
-    found = used_updates.ranked([f"named {owner}"], [Use(APP, "module", "parser", 0)], [], {owner: "2"}, clue)
+    used = [Use(APP, "module", "parser", 0), Use(APP, "library", "libssl3", 20)]
+    found = used_updates.ranked([f"named {owner}"] if "/usr/" in line else [], used, [], {owner: "2"}, clue)
     assert {one.why for one in found} == ties
