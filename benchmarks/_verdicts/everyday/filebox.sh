@@ -5,8 +5,8 @@ serve() {
     useradd -m -p '*' scanner
     ssh-keygen -A
     ssh-keygen -q -t ed25519 -N '' -f $STATE/scanner
-    write /home/scanner/.ssh/authorized_keys <$STATE/scanner.pub
-    chown -R scanner: /home/scanner
+    write ~scanner/.ssh/authorized_keys <$STATE/scanner.pub
+    chown -R scanner: ~scanner
     head -c 600K /dev/urandom | write /srv/share/catalogue.pdf
     printf '%s\n' 'reverse lookup = no' 'log file = /var/log/rsyncd.log' '[share]' 'path = /srv/share' | write /etc/rsyncd.conf
     printf '%s\n' '/var/log/rsyncd.log {' weekly missingok 'rotate 4' copytruncate '}' | write /etc/logrotate.d/share
@@ -38,8 +38,8 @@ begin_new_colleague() {
 }
 end_new_colleague() { :; }
 # The scanner's home is opened to everybody, so sshd refuses its key.
-begin_open_home() { chmod 777 /home/scanner; }
-end_open_home() { chmod 755 /home/scanner; }
+begin_open_home() { chmod 777 ~scanner; }
+end_open_home() { chmod 755 ~scanner; }
 # A copy made before an edit stays in logrotate.d.
 begin_leftover_rule() { cp /etc/logrotate.d/share{,-copy}; sed -i 's/rotate 4/rotate 12/' /etc/logrotate.d/share; }
 end_leftover_rule() { rm /etc/logrotate.d/share-copy; systemctl start logrotate || true; }

@@ -110,14 +110,11 @@ def test_an_accepted_loss_brings_the_guest_back_and_keeps_its_suspect_from_the_o
     assert (fleet.pending(), fleet.guests["git"].rollbacks) == ({"git": ["libssl"]}, [])
 
 
-def test_a_suspect_outlives_its_guest_and_reaches_no_guest_that_was_never_checked(fleet: PackagedFleet) -> None:
+def test_a_suspect_outlives_its_guest_and_is_left_by_a_guest_that_was_never_checked(fleet: PackagedFleet) -> None:
     patch_wiki(fleet)
     fleet.report("wiki", gone_at=fleet.now)
     fleet.order("git")
-    assert (fleet.suspects()["libssl"].charge, fleet.guests["git"].rollbacks) == (
-        "is suspected of having broken wiki",
-        [],
-    )
+    assert (fleet.pending()["git"], fleet.guests["git"].rollbacks) == (["libssl"], [])
 
 
 def test_a_patch_ends_a_damage_only_if_it_has_seen_every_loss_back() -> None:
