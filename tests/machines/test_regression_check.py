@@ -31,7 +31,7 @@ echo opcache.enable=0 >/etc/php/8.2/fpm/conf.d/off.ini
 nginx_site 'location ~ \.php$ { include snippets/fastcgi-php.conf; fastcgi_pass unix:/run/php/php8.2-fpm.sock; }'
 echo 'root /usr/share;' >/etc/nginx/conf.d/shared.conf
 printf '#!/bin/sh\ncd /opt/export\nexec ./convert\n' | write /opt/export/run 755
-printf '#!/bin/sh\necho "{}" | nice jq . >/dev/null 2>&1\n' | write /opt/export/convert 755
+printf '#!/bin/sh\necho "{}" | nice jq . > /srv/exported 2>&1\n' | write /opt/export/convert 755
 printf '#!/usr/bin/env python3\nimport os, yaml\n' | write /usr/local/bin/report 755
 echo '0 0 30 2 * root /usr/local/bin/report' >/etc/cron.d/report
 own_unit export.service '[Service]' Type=oneshot ExecStart=/opt/export/run

@@ -56,7 +56,7 @@ def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
     """Return the likely packages and the possible ones; those of a suspicion count only without a worse fault."""
     own, known = failure_history.of(machine.status), regressions.open_at(tx, machine.place)
     is_broken = condition.needs_repair_check(own)
-    likely, possible = (list(own.likely), own.candidates or own.search.guessed) if is_broken else ([], [])
+    likely, possible = (list(own.likely), list(own.candidates or own.search.guessed)) if is_broken else ([], [])
     if is_broken or any(one.is_regression for one in known):
         known = [one for one in known if one.is_regression]
     for one in known:

@@ -183,16 +183,24 @@ def since_change(earlier: Iterable[str], texts: Sequence[str], *, has_ended: boo
     return exits[-1] if exits else ""
 
 
-def last_words(texts: Sequence[str]) -> list[str]:
-    """Return the end of the last failed run in a log, with the init system's words on it; the latest line first."""
-    ends = [number for number, text in enumerate(texts) if "Failed with result" in text]
+def last_words(earlier: Sequence[str], texts: Sequence[str]) -> list[str]:
+    """Return the end of the last failed run in a log, with the init system's words on it; the latest line first.
+
+    A line that the program has also logged ``earlier``, while it worked, is left out.
+    """
+    harmless = {_shape(text) for text in earlier[max(_failures(earlier), default=-1) + 1 :]}
+    ends = _failures(texts)
     found = []
     for text in reversed(texts[: ends[-1] + 1] if ends else texts):
         if text.startswith(("Starting ", "Started ")) and ends:
             break
-        if text[:1].strip() and not _STRAY.search(text):
+        if text[:1].strip() and not _STRAY.search(text) and _shape(text) not in harmless:
             found.append(text)
     return found[:_LAST_LINES]
+
+
+def _failures(texts: Sequence[str]) -> list[int]:
+    return [number for number, text in enumerate(texts) if "Failed with result" in text]
 
 
 def new_since_start(earlier: Iterable[str], texts: Sequence[str]) -> list[str]:

@@ -1,7 +1,7 @@
 """The causes that programs name in their errors. Probes search logs for them, and a regression check reads one line."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nanny_ops.diagnosis.sources import decisive_line
@@ -39,13 +39,15 @@ PRODUCTS = {
     5672: "amqp|rabbit",
     1883: "mqtt",
 }
+_CRASH = re.compile(r"[Ss]egmentation fault|segfault|(?:SIG|/|signal )(?:SEGV|ABRT|ILL|BUS)\b")
 #: Errors of a program's code, which neither its settings nor a peer would cause. Case matters here.
 _DEFECT = re.compile(
     r"\b(?:Import|ModuleNotFound|Syntax|Indentation|Name|Attribute|Type|Reference|UnboundLocal|Assertion|Recursion"
-    r"|Load|NoMethod|NoSuchMethod|NoClassDefFound|UnsatisfiedLink)Error\b(?!.*JSON)|PHP Parse error|Uncaught Error\b"
+    r"|Load|NoMethod|NoSuchMethod|NoClassDefFound|UnsatisfiedLink)Error\b(?!.*JSON|: fetch failed)"
+    r"|PHP Parse error|Uncaught Error\b"
     r"|[Uu]ndefined (?:symbol|function|method|subroutine|constant|(?:\w+ )?class)|Can't locate|Cannot find module"
     r"|error while loading shared libraries|version `[^']+' not found|[Aa]ssertion .*fail|^panic: runtime error"
-    r"|a nil value|[Ss]egmentation fault|segfault|(?:SIG|/)(?:SEGV|ABRT|ILL|BUS)\b"
+    f"|a nil value|{_CRASH.pattern}"
 )
 _EXCEPTION = re.compile(r"\w(?:Error|Exception)\b|Uncaught | in /\S+\.py$")
 
@@ -61,11 +63,14 @@ class Cause:
 
 NO_ANSWER = Cause("A server that it needs has not answered.", is_certain=False)
 WAS_KILLED = Cause("It was killed, by a user or for lack of memory.")
-_CAUSES = {
+_OF_MACHINE = {
     DISK_FULL: Cause("A disk or a quota is full."),
     NO_MEMORY: Cause("It has run out of memory."),
     KILLED: WAS_KILLED,
     DISK_ERROR: Cause("A disk or a network share has failed."),
+}
+_CAUSES = {
+    **_OF_MACHINE,
     f"{LOOKUP_FAILED}|{UNKNOWN_HOST}": Cause("The name of a server could not be resolved."),
     UNREACHABLE: Cause("A server that it needs could not be reached."),
     EXPIRED: Cause("A certificate has expired, or is not valid yet."),
@@ -85,13 +90,16 @@ def says(expression: str, line: str) -> bool:
     return re.search(expression, line, re.IGNORECASE) is not None
 
 
-def in_lines(lines: Iterable[str]) -> Cause | None:
+def in_lines(lines: Sequence[str]) -> Cause | None:
     """Return the surest cause that some errors name."""
-    errors = [line for line in lines if not is_defect(line)]
-    for expression, cause in _CAUSES.items():
-        if any(says(expression, line) for line in errors):
+    # No peer may crash a program, and a busy server always has a line on some peer.
+    has_crashed = any(map(_CRASH.search, lines))
+    for expression, cause in (_OF_MACHINE if has_crashed else _CAUSES).items():
+        if any(says(expression, line) for line in lines):
             return cause
-    return NO_ANSWER if any(map(decisive_line.blames_another, errors)) else None
+    if has_crashed or not any(decisive_line.blames_another(line) and not is_defect(line) for line in lines):
+        return None
+    return NO_ANSWER
 
 
 def names_database(line: str) -> bool:

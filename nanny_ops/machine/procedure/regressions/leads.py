@@ -36,8 +36,9 @@ class Leads:
     servers: list[str]
     #: The line that tells most, within its log.
     clue: SavedEvidence | None
-    #: That line, and the other errors of the same failure.
+    #: The errors around the failure, and those of them that are known to belong to it.
     errors: list[str]
+    own_errors: list[str]
 
 
 def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
@@ -56,7 +57,10 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         services, servers = services[:-1], [service]  # a web server has no pages of its own
     clue, last_errors = _own_log(target, good, patch, regression) if seen.may_read_logs else (None, [])
     logged = _logged(symptom, beside)
-    errors = list(dict.fromkeys(filter(None, [clue.line if clue else "", *logged, *last_errors])))
+    if regression.signal == "job" and last_errors:  # its journal tells which lines each good run has too
+        logged = []
+    own_errors = [clue.line, *last_errors] if clue else [*logged[:1], *last_errors]
+    errors = list(dict.fromkeys([*own_errors, *logged]))
     if any(map(error_causes.names_database, errors)):
         servers += neighbours.databases(good)
     clue = clue or _as_clue(services, logged, symptom.paths)
@@ -69,6 +73,7 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         servers=[name for name in dict.fromkeys(servers) if name and name not in services][:MAX_OTHERS],
         clue=clue,
         errors=errors,
+        own_errors=own_errors,
     )
 
 
@@ -113,7 +118,7 @@ def _own_log(
     earlier, _, text = answer.output.partition("\n--\n")
     line = decisive_line.since_change(earlier.splitlines(), text.splitlines())
     clue = SavedEvidence(subject=service, kind="log", text=text, line=line) if line else None
-    return clue, decisive_line.last_words(text.splitlines())
+    return clue, decisive_line.last_words(earlier.splitlines(), text.splitlines())
 
 
 def _start_error(target: Commands, good: Look, patch: ObservedPatch, services: Sequence[str]) -> SavedEvidence | None:

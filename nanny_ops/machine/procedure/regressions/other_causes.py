@@ -3,7 +3,7 @@
 import re
 import signal
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from pathlib import Path
 
@@ -29,6 +29,7 @@ SLACK = 5
 _PATH = re.compile(r"(?<![\w./*:-])/[\w.@+-]+/[\w.@+/-]{0,200}\w", re.ASCII)
 #: An update may remove a file in these places, or begin to ask for one.
 _OF_PACKAGES = re.compile(r"/(usr/(?!local/)|lib|s?bin/|etc/|run/|proc/|sys/|dev/|var/(lib|cache|log|run|spool)/)")
+_TEMPORARY = re.compile(r"(/var)?/(tmp|run)/")
 #: The mount points below which each program writes.
 _SHARED = ("/", "/tmp", "/var")  # noqa: S108  only compared
 _KILLED = 128 + signal.SIGKILL
@@ -95,13 +96,13 @@ class Circumstances:
         """Return the surest cause outside the patch."""
         found = [
             *self._stopped_servers(),
-            error_causes.in_lines(self.leads.errors),
+            *self._errors(),
             *self._named_files(),
             *self._changes(),
             *self._containers(),
             *self._signs(),
         ]
-        return max(filter(None, found), key=lambda one: one.is_certain, default=None)
+        return max(found, key=lambda one: one.is_certain, default=None)
 
     def later_changes(self) -> list[LaterChange]:
         """Return what somebody else has changed in its services since the patch, the earliest first."""
@@ -116,6 +117,12 @@ class Circumstances:
 
     def _is_later(self, time: float) -> bool:
         return time > self.patched_at and not self.period.was_patching(time)
+
+    def _errors(self) -> Iterator[Cause]:
+        if cause := error_causes.in_lines(self.leads.own_errors):
+            yield cause
+        elif cause := error_causes.in_lines(self.leads.errors):
+            yield replace(cause, is_certain=False)
 
     def _changes(self) -> Iterator[Cause]:
         regression = self.symptom.regression
@@ -138,7 +145,9 @@ class Circumstances:
             for path, time in self.around.absent.items():
                 is_admins = self._is_later(time) or not _OF_PACKAGES.match(path)
                 if path in paths and is_admins and error_causes.says(error_causes.ABSENT, line):
-                    yield Cause(f"{path} does not exist.")
+                    # A later error may only miss the file that the failed step was to write.
+                    is_certain = line == self.leads.errors[0] and not _TEMPORARY.match(path)
+                    yield Cause(f"{path} does not exist.", is_certain)
             for path, time in self.around.permitted.items():
                 if path in line and self._is_later(time) and error_causes.says(error_causes.DENIED, line):
                     yield Cause(f"It may not use {path}, which was changed after the patch.")

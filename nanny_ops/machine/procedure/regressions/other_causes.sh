@@ -8,12 +8,17 @@ shift
 minutes=$((($(date +%s) - since) / 60 + 1))
 
 # Code, settings, and what pip, npm and Composer have installed; not the data or the cache of an application.
+only_code() {
+    grep -E '\.(py|php|p[lm]|rb|js|sh|jar|conf|cfg|env|ini|toml|ya?ml|htaccess|htpasswd|crt|pem|dist-info)$|/(config|settings|package-lock)\.json$|/(Caddyfile|composer\.lock)$'
+}
 edits() {
-    if [ -f "$1" ]; then stat -L -c 'edited %Y %n' "$1"; return; fi
+    if [ -f "$1" ]; then # a script also names the files that it writes
+        stat -L -c 'edited %Y %n' "$1" | if [ -x "$1" ] || [ -z "${1##/etc/*}" ]; then cat; else only_code; fi
+        return
+    fi
     timeout 3 find "$1/" -xdev -maxdepth 5 -type d \( -name node_modules -o -name vendor -o -name .git -o -name '*cache*' -o -name 't*mp' \
         -o -name templates_c -o -name storage -o -name data -o -name uploads \) -prune -o -mmin "-$minutes" -exec stat -c 'edited %Y %n' {} + |
-        grep -E '\.(py|php|p[lm]|rb|js|sh|jar|conf|cfg|env|ini|toml|ya?ml|htaccess|htpasswd|crt|pem|dist-info)$|/(config|settings|package-lock)\.json$|/(Caddyfile|composer\.lock)$' |
-        sort | head -n 40
+        only_code | sort | head -n 40
 }
 # The times of the last change of a file's attributes and of its content; also for its folder, or the nearest that exists.
 named() { # the path in the error, and that in the target
@@ -21,6 +26,7 @@ named() { # the path in the error, and that in the target
     timeout 3 stat -L -c "present %Z %Y $1" "$2"
     is_absent=$?
     [ $is_absent -le 1 ] || return 0
+    stat -L -c "edited %Y $1" "$2" | only_code
     while path=${path%/*} && [ -n "$path" ] && [ ! -e "$path" ]; do :; done
     if [ $is_absent = 1 ]; then stat -L -c "absent %Y $1" "$path/"; else stat -L -c "folder %Z %Y ${1%/*}/" "$path/"; fi
 }

@@ -22,6 +22,9 @@ def fail_with(guest: Guest, line: str, earlier: str = "") -> None:
     [
         ("tool: unrecognized option '--by-name'", "", "regression", "first use"),
         ("curl: (35) OpenSSL: error:0A000410:SSL routines::sslv3 alert handshake failure", "", "regression", "first"),
+        (f"{NO_NAS}\n{JOB}: Main process exited, code=dumped, status=11/SEGV", "", "regression", "first use"),
+        ("TypeError: fetch failed: connect ECONNREFUSED", "", "note", "could not be reached"),
+        ("cat: /run/a/out: No such file or directory", "absent {now} /run/a/out", "suspicion", "does not exist"),
         (NO_NAS, "", "note", "could not be reached"),
         ("curl: (6) Could not resolve host: nas", "", "note", "resolved"),
         ("curl: (60) SSL certificate problem: certificate has expired", "", "note", "expired"),
@@ -50,8 +53,14 @@ def test_a_first_run_that_fails_blames_the_patch_unless_something_else_explains_
 
 
 def test_an_error_explains_a_failure_although_the_log_has_had_it_before(guest: Guest) -> None:
-    fail_with(guest, NO_NAS, earlier=NO_NAS)
+    fail_with(guest, NO_NAS, earlier=f"{NO_NAS}\n{JOB}: Failed with result 'exit-code'.")
     assert guest.judged(JOB).level == "note"
+
+
+def test_an_error_that_good_runs_have_too_explains_nothing(guest: Guest) -> None:
+    chronic = "sudo: unable to resolve host web: Name or service not known"
+    fail_with(guest, chronic, earlier=f"{chronic}\nFinished {JOB}.")
+    assert guest.judged(JOB).level == "regression"
 
 
 def test_a_peer_that_was_away_hides_no_fault_that_shows_afterwards(guest: Guest) -> None:
