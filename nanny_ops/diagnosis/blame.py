@@ -21,6 +21,7 @@ AT_FIRST_USE = "The trouble began with the first use after the patch."
 OF_UPDATED_PROGRAM = "The updated program itself fails."
 HAD_WORKED = "It had worked with the updates, and nothing points at one."
 USES_NO_UPDATE = "It is not known to use any of the updates."
+CLEARED = "It has also failed without the updates that it uses."
 UNSTEADY = "Such a change is often harmless."
 
 
@@ -62,7 +63,7 @@ def _doubts(symptom: Regression, suspects: Sequence[SuspectedUpdate]) -> list[st
     """Return what weakens the evidence. One doubt leaves a suspicion, and two leave a note."""
     found = []
     if symptom.signal == "error_line":
-        found.append("Only its log shows a trouble.")
+        found.append("A new error in a log can be harmless.")
     if not _close(suspects):
         found.append("Its own program was not updated, and no error points at an update.")
     if symptom.other_cause:
@@ -72,9 +73,10 @@ def _doubts(symptom: Regression, suspects: Sequence[SuspectedUpdate]) -> list[st
 
 def _evidence(symptom: Regression) -> tuple[str, list[SuspectedUpdate]]:
     """Return the evidence against the patch with the updates that it applies to, or why there is none."""
-    used = symptom.suspects
+    # One that is still taken back keeps the symptom in view, until it is installed again.
+    used = [one for one in symptom.suspects if not (one.is_cleared and one.is_installed)]
     if not used:
-        return USES_NO_UPDATE, []
+        return CLEARED if symptom.suspects else USES_NO_UPDATE, []
     if symptom.is_defect and any(one.why == "named" for one in used):
         return IN_UPDATED_FILE, used
     untried = [one for one in used if not one.has_worked]

@@ -53,6 +53,8 @@ class SuspectedUpdate:
     is_installed: bool = True
     #: Whether the subject had worked with that version before the symptom began.
     has_worked: bool = False
+    #: Whether the symptom has also shown while that version was taken back.
+    is_cleared: bool = False
 
     @property
     def update(self) -> str:

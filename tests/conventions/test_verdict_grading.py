@@ -116,7 +116,7 @@ def test_an_update_is_blamed_if_it_is_called_likely_or_the_cause_or_is_offered_b
 def test_the_outlook_of_a_story_names_the_holds() -> None:
     outlook = "Meanwhile, other guests and hosts do not get at 3. Other guests and hosts skip cron 3, curl 7 once."
     assert blamed.held(outlook) == {"at", "cron", "curl"}
-    assert not blamed.held("No update is held back for this.")
+    assert not blamed.held("This symptom holds no update back.")
 
 
 def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:

@@ -173,7 +173,7 @@ class _Course:
 
     def _wait(self) -> None:
         self.due_at = self._now if self._progress.is_cancelled else self._now + CHECK_INTERVAL
-        self._save("Waiting for a client or a job to use the downgraded version.")
+        self._save("Waiting for a client or a job to use the downgraded version. Try the failing function now.")
 
     def _place(self, step: Step, draft: StoredOrder, reason: str) -> None:
         if self._progress.is_cancelled:

@@ -51,7 +51,7 @@ def not_known(check: StoredOrder) -> str:
     """Return why a check has shown neither the symptom nor its end."""
     start = "Whether the symptom has ended is not known yet"
     if check.outcome in (*GOOD, Outcome.PARTIAL):
-        return f"{start}: the check has seen neither a failure nor a success since."
+        return f"{start}: the check has seen neither a failure nor a success since. Try the failing function."
     return f"{start}: the check has no result. {check.reason}".strip()
 
 

@@ -52,7 +52,9 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
 def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:
     if diagnosis.causes:
         return all(one.rule != _OF_NODE for one in diagnosis.causes)
-    return any(one.rule == _OF_NODE for one in diagnosis.leads)
+    # A regression is also a mere lead if the node could not read the logs again.
+    plans = [[step.text for step in one.plan] for one in diagnosis.leads if one.rule == _OF_NODE]
+    return bool(plans) and all(_ANOTHER_MATTER in plan for plan in plans)
 
 
 def _cause(words: str, failure: Story) -> Cause:

@@ -119,7 +119,8 @@ def _is_meant(survey: Survey, found: Regression, blame: Blame) -> bool:
 def _is_asked(survey: Survey, found: Regression) -> bool:
     if found.signal in ("request", "page") and "/" in found.subject and focus(survey).web:
         return True
-    return any(is_named(survey, name) for name in (found.service, found.subject) if name)
+    route = found.subject.split("/")[1:] if found.signal == "request" else []
+    return any(is_named(survey, name) for name in (found.service, found.subject, *route) if name)
 
 
 def _command(survey: Survey) -> str:

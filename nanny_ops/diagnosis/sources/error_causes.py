@@ -79,7 +79,7 @@ _CAUSES = {
     IN_USE: Cause("Its port is in use.", is_certain=False),
     READ_ONLY: Cause("A file system is read-only for it.", is_certain=False),
     f"{TOO_MANY_FILES}|{NO_FORK}": Cause("It has reached its limit of files or processes.", is_certain=False),
-    f"{_REJECTED}|{SERVER_REFUSES}": Cause("A server that it needs has refused it.", is_certain=False),
+    f"{_REJECTED}|{SERVER_REFUSES}": Cause("Another server has refused its request.", is_certain=False),
     DENIED: Cause("It lacks a permission.", is_certain=False),
     f"{SERVER_GONE}|timed out|i/o timeout|is unreachable": NO_ANSWER,
 }

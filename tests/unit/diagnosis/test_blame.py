@@ -38,10 +38,12 @@ def names(updates: list[SuspectedUpdate]) -> str:
         ([TOOL, TLS], {"has_worked": True, "signal": "service"}, "note", blame.HAD_WORKED),
         ([NAMED], {"has_worked": True, "is_defect": True}, "regression", blame.IN_UPDATED_FILE),
         ([NAMED], {"has_worked": True}, "note", blame.HAD_WORKED),
+        ([replace(APP, is_cleared=True)], {}, "note", blame.CLEARED),
+        ([replace(APP, is_cleared=True, is_installed=False), TOOL], {}, "regression", blame.AT_FIRST_USE),
         ([], {}, "note", blame.USES_NO_UPDATE),
         ([TLS], {}, "suspicion", blame.AT_FIRST_USE),
         ([APP], {"signal": "error_line"}, "suspicion", blame.AT_FIRST_USE),
-        ([TLS], {"signal": "error_line"}, "note", "Only its log"),
+        ([TLS], {"signal": "error_line"}, "note", "A new error"),
         ([APP], {"signal": "error_line", "has_worked": True}, "note", blame.HAD_WORKED),
     ],
 )

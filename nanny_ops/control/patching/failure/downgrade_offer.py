@@ -19,6 +19,7 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
@@ -51,6 +52,8 @@ def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
     """Return the offer for an open regression; after a downgrade, none until the symptom has shown again."""
     symptom = known.symptom
+    if known.suspects and is_image(known.suspects[0][0]):  # the search would only try innocent packages
+        return Offer()
     likely = [one.name for one in known.blame.likely if one.is_installed]
     done = _downgraded_since(tx, place, known.since)
     if not done:

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.diagnosis import blame_words
 from nanny_ops.protocol.condition import Story
@@ -60,13 +60,17 @@ def first_note(own: FailureHistory) -> str:
 
 
 def _worth_telling(own: FailureHistory) -> list[KnownRegression]:
-    """Return the open symptoms; the lesser ones of a service with a regression add nothing."""
+    """Return the open symptoms, error lines last; the lesser ones of a service with a regression add nothing."""
     failing = {one.symptom.service for one in own.regressions if one.symptom.is_open and one.is_regression} - {""}
-    return [
+    current = [one for one in own.regressions if one.is_current]
+    found = [
         one
-        for one in own.regressions
-        if one.is_current and (one.is_regression or (one.symptom.state == FAILS and one.symptom.service not in failing))
+        for one in current
+        if one.is_regression or (one.symptom.state == FAILS and one.symptom.service not in failing)
     ]
+    failures = [one for one in found if one.symptom.signal != ERROR_LINE]
+    quoted = {one.symptom.quote for one in failures}
+    return [*failures, *(one for one in found if one.symptom.signal == ERROR_LINE and one.symptom.quote not in quoted)]
 
 
 def _log_source(symptom: Regression) -> str:
@@ -117,7 +121,7 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        yield f"Other guests and hosts skip {versions} for one run only, unless a downgrade proves the cause."
+        yield f"Other guests and hosts skip {versions} for one run only, and for good if its downgrade ends the fault."
     if not known.is_regression:
-        yield "No update is held back for this."
-    yield "Nothing is undone unless you order it, and it still gets its other updates."
+        yield "This symptom holds no update back."
+    yield "Nothing is undone without your order, and later patches go on."

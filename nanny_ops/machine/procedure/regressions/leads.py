@@ -39,6 +39,8 @@ class Leads:
     #: The errors around the failure, and those of them that are known to belong to it.
     errors: list[str]
     own_errors: list[str]
+    #: Whether the failure may be that of a server behind those services.
+    may_be_relayed: bool
 
 
 def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
@@ -61,7 +63,8 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         logged = []
     own_errors = [clue.line, *last_errors] if clue else [*logged[:1], *last_errors]
     errors = list(dict.fromkeys([*own_errors, *logged]))
-    if any(map(error_causes.names_database, errors)):
+    names_database = any(map(error_causes.names_database, errors))
+    if names_database:
         servers += neighbours.databases(good)
     clue = clue or _as_clue(services, logged, symptom.paths)
     if regression.signal in ("request", "error_line") and symptom.worked_at < patch.ended and seen.may_read_logs:
@@ -74,6 +77,7 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         clue=clue,
         errors=errors,
         own_errors=own_errors,
+        may_be_relayed=names_database or regression.signal in OF_THE_WEB,
     )
 
 

@@ -71,8 +71,12 @@ def _as_installed(period: Period, suspect: SuspectedUpdate, failed_at: float) ->
     for patch in period.patches:
         for update in patch.updates:
             if update.name == suspect.name and patch.ended < failed_at and changes.is_installed(period, update):
-                return replace(update, why=suspect.why, has_worked=suspect.has_worked)
-    return replace(suspect, is_installed=changes.is_installed(period, suspect))
+                return replace(update, why=suspect.why, has_worked=suspect.has_worked, is_cleared=suspect.is_cleared)
+    if changes.is_installed(period, suspect):
+        return replace(suspect, is_installed=True)
+    replaced_at = period.changed_at.get(changes.bare(suspect.name), 0)
+    is_downgraded = any(began <= replaced_at <= ended < failed_at for began, ended in period.downgrades)
+    return replace(suspect, is_installed=False, is_cleared=is_downgraded)
 
 
 def _state(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> str:

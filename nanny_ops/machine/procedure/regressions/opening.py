@@ -117,6 +117,7 @@ def extended(
             return earlier
         (answer,) = target_query.run_queries(context.target, [changes.query(patch.began)])
         earlier = replace(earlier, downgrades=[*earlier.downgrades, (patch.began, patch.ended)][-MAX_ENTRIES:])
+        earlier = replace(earlier, good_days=replace(earlier.good_days, faults=faults.of(earlier, patch.ended)))
         return changes.noted(earlier, changes.read(answer), own)
     known_faults = faults.of(earlier, patch.began) if earlier else []
     if earlier and not earlier.is_due(context.now()):

@@ -178,6 +178,10 @@ class Circumstances:
             yield error_causes.WAS_KILLED
         if any(map(error_causes.is_defect, self.leads.errors)):
             return
+        # Only systemd and Docker keep the signal that has ended a process.
+        is_recorded = self.period.good_state.before.has_systemd or regression.service.startswith(CONTAINER)
+        if regression.signal in ("service", "port", "socket") and not is_recorded and self.leads.clue is None:
+            yield Cause("No log shows how it has ended; it may have been killed.", is_certain=False)
         for path in self.around.full:
             is_named = path != "/" and any(path in line for line in self.leads.errors)
             if is_named or path in _SHARED:

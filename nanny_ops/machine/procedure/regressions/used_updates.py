@@ -47,7 +47,9 @@ def find(target: Commands, look: Look, patches: Sequence[ObservedPatch], leads: 
     used = _of_packages(target, look, patches[0].began, versions, leads)
     images = [image for patch in reversed(patches) for image in patch.images]
     found = _of_containers(Baseline(order_id="", before=look, packages=versions, images=images), leads)
-    found += [_of_application(one, leads) for patch in reversed(patches) for one in patch.applications]
+    has_owner = any(one.why in ("unit", "named") for one in (*found, *used.updates))
+    applications = [_of_application(one, leads) for patch in reversed(patches) for one in patch.applications]
+    found += [one for one in applications if one.why in (UPDATER, "module") or not has_owner]
     closest: dict[str, Suspect] = {}
     for one in sorted([*found, *used.updates], key=lambda one: _TIES.index(one.why)):
         closest.setdefault(one.name, one)
@@ -93,8 +95,10 @@ def ranked(
         else:  # such as a package that only has the name of the service's language
             ties.append((one.name, "server" if one.why == "neighbour" else "dependency"))
     points = clue is not None and error_causes.points_at_its_cause(clue.line)
+    # The trace of each crash has these.
+    common = {use.package for use in found if use.why == "library" and use.is_distant}
     for one in suspects.rank(rows, versions, clue):
-        if one.name in known and one.why in ("named", "logged"):
+        if one.name in known and (one.why == "named" or (one.why == "logged" and bare(one.name) not in common)):
             is_named = points and one.why == "named" and bare(one.name) not in suspects.BY_WORDS
             ties.append((one.name, "named" if is_named else "logged"))
     ties += [(name, "logged") for name, why in ties if why == "dependency" and clue and _speaks_of(clue.line, name)]
@@ -138,6 +142,8 @@ def _of_containers(updates: Baseline, leads: Leads) -> list[Suspect]:
             why = "named" if error_causes.is_defect(line) else "unit"
         elif one.why == "runtime" and _names_engine(line, one.name):
             why = "named"
+        elif own and one.why == "neighbour" and not leads.may_be_relayed:
+            continue
         found.append(replace(one, why=why))
     return found
 

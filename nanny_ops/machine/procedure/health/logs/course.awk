@@ -72,7 +72,7 @@ function error_rows(id, signal, n,    hits, latest, total, sort, of, others, is_
         if (of == services[n]) has_own = 1; else if (!is_other[of]++) others++
     }
     for (sort in rank) if ((of = note_service[latest[sort]]) != services[n] && !((of, kinds[n]) in fails_route)) {
-        if (others > 1 || (has_own && results[n] !~ /^50[234]/)) rank[sort] = 0
+        if (others > 1 || of ~ /^(snap.)?(docker|containerd)[.]/ || (has_own && results[n] !~ /^50[234]/)) rank[sort] = 0
     }
     for (i = signal == "error_line" ? 3 : 5; i; i--) {
         best = ""

@@ -10,11 +10,14 @@ function family_of(path,    name) {
     }
     return path name
 }
-function owner_of(path,    i, stem, at, best, name) {
+function owner_of(path,    i, stem, whole, at, best, name) {
     if (path in writer) return writer[path]
     path = tolower(substr(path, length(root) + 1)); sub(/^\/var\/log/, "", path); name = "-"
     for (i = 1; i <= services; i++) {
         stem = tolower(service[i]); sub(/[^a-z].*/, "", stem); at = index(path, "/" stem)
+        # Of shop-web and shop-worker, only the first has shop-web.log, also while it is down.
+        whole = tolower(service[i]); sub(/[@.].*/, "", whole)
+        if (index(whole, stem "-") && substr(path, at + 1 + length(stem), 1) == "-" && !index(path, "/" whole)) continue
         if (length(stem) > 2 && at && (!best || at < best)) { best = at; name = service[i] }
     }
     return name

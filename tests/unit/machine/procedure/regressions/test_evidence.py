@@ -120,6 +120,17 @@ def test_the_next_version_with_the_same_fault_is_found_at_its_first_run(
     assert (found.state, [one.version for one in blame.judge(found).likely]) == (FAILS, ["3"])
 
 
+def test_an_update_that_a_downgrade_has_cleared_is_no_suspect_once_it_is_back(guest: Guest) -> None:
+    guest.run_job(works=False)
+    guest.check()
+    guest.patch("downgrade", tool="1")
+    guest.run_job(works=False)
+    guest.check()
+    guest.patch(tool="2")
+    guest.run_job(works=False)
+    assert guest.judged(JOB) == blame.Blame("note", blame.CLEARED)
+
+
 def test_the_earlier_days_count_although_the_patch_removes_their_log(guest: Guest) -> None:
     def install() -> list[dict[str, str]]:
         guest.runs.clear()
