@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from nanny_ops.diagnosis.comparison import Loss, Observation
-from nanny_ops.machine.procedure.health import excuses
+from nanny_ops.machine.procedure.health import excuses, permanent_errors
 from nanny_ops.machine.procedure.health.activity import requests
 from nanny_ops.machine.procedure.health.finding import (
     RETRYING,
@@ -12,7 +12,6 @@ from nanny_ops.machine.procedure.health.finding import (
     loss,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind, emptied
-from nanny_ops.machine.procedure.health.logs import permanent_errors
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.scene import Scene
 from nanny_ops.machine.procedure.health.web import pages

@@ -13,8 +13,8 @@ import pytest
 
 from nanny_ops.machine.procedure.health import difference, shell
 from nanny_ops.machine.procedure.health.course import Course
-from nanny_ops.machine.procedure.health.logs.permanent_errors import in_files
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.permanent_errors import in_files
 from nanny_ops.patch_scripts.assembled import compact
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for

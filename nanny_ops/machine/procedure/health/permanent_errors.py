@@ -1,4 +1,4 @@
-"""Find the services that log an error which no wait mends, such as a missing module; see ``permanent_errors.sh``."""
+"""Find the services with an error that no wait mends, such as a missing module; see ``logs/permanent_errors.sh``."""
 
 import re
 from collections.abc import Iterator
