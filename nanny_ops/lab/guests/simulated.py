@@ -6,7 +6,9 @@ into the directory. Absolute paths inside a script are not. It sees this host's 
 :meth:`SimulatedGuest.simulate_proc` gives it its own; the package ``sealed`` hides the rest of this host.
 """
 
+import base64
 import errno
+import gzip
 import json
 import os
 import re
@@ -30,15 +32,18 @@ TOOLS = (
     "sed seq setsid sh sha256sum sha512sum sleep sort stat tail tar tee test timeout touch tr true uname uniq wc "
     "dd du sync tty which whoami xargs"
 )
-_ABSOLUTE = re.compile(rf"(?<![\w./-])/({'|'.join(OWN)})(?=[/\s;:,\"')&|<>]|$)")
-_PROC = re.compile(r"(?<![\w./-])/proc(?=[/\s\"]|$)")
+#: After a backslash, a slash belongs to a pattern of awk or sed.
+_ABSOLUTE = re.compile(rf"(?<![\\\w./-])/({'|'.join(OWN)})(?=[/\s;:,\"')&|<>]|$)")
+_PROC = re.compile(r"(?<![\\\w./-])/proc(?=[/\s\"]|$)")
 #: The file that marks a sealed guest. It has the time at which its kernel has booted, in seconds since the epoch.
 SEALED = "var/lib/simulated/sealed"
 #: A sealed guest shares only programs and devices with this host. A script may have put its own root before a path.
 _OF_SEALED = (*OWN, "boot", "home", "lib", "mnt", "proc", "snap", "sys", "usr/lib", "usr/local", "usr/share")
 _SEALED_PATH = re.compile(
-    rf"(?:\$\{{(?:NANNY_ROOT|root):-\}}|(?<![\w./}}-]))/({'|'.join(_OF_SEALED)})(?=[/\s;:,\"')&|<>]|$)"
+    rf"(?:\$\{{(?:NANNY_ROOT|root):-\}}|(?<![\\\w./}}-]))/({'|'.join(_OF_SEALED)})(?=[/\s;:,\"')&|<>]|$)"
 )
+#: A script that is sent compressed; its paths can be rewritten only once it is unpacked.
+_PACKED = re.compile(r'eval "\$\(echo ([A-Za-z0-9+/=]+) \| base64 -d \| gzip -dc\)"')
 #: Runs a program, and passes both its outputs through the sed script in ``$0``.
 _FILTER = 'set -o pipefail; { "$@" 2>&1 >&3 3>&- | sed -u "$0" >&2 3>&-; } 3>&1 | sed -u "$0"'
 #: The shipped scripts read a system's files below NANNY_ROOT, which must outlast an emptied environment.
@@ -249,6 +254,8 @@ class SimulatedGuest:
         """Return an argument with the absolute paths of the guest's own directories made to point there."""
         if argument.startswith("PATH=") and "\n" not in argument:  # a setting, and no program that begins with one
             return f"PATH={self.directory / 'bin'}"
+        if packed := _PACKED.fullmatch(argument):
+            argument = gzip.decompress(base64.b64decode(packed[1])).decode()
         if self.is_sealed:
             return _SEALED_PATH.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
         argument = _ABSOLUTE.sub(lambda match: f"{self.rootfs}/{match[1]}", argument)
