@@ -158,6 +158,8 @@ def _repeats(errors: Events, reading: Reading) -> bool:
     is_burst = errors.counts.last_bad - errors.counts.first_bad < BURST
     if is_burst and not course.is_visited and decisive_line.blames_another(errors.quote):
         return False
+    if errors.counts.last_bad - errors.counts.first_bad <= 1:  # one moment may span the end of a second
+        return course.occasions > REPEATED
     return course.occasions >= REPEATED
 
 
