@@ -32,8 +32,8 @@ PROBES = [
     Probe(kind="command", argv=["sh", "-c", "echo loud; echo louder >&2"]),
     Probe(kind="services"),
 ]
-#: Five, one that opens the observation period, and one more if the period of an earlier patch is still open.
-WITH_PROBES = 7
+#: Five, one that counts the logs beforehand, one that opens the observation period, and one if an earlier one is open.
+WITH_PROBES = 8
 CONTAINER = pytest.param("container", marks=pytest.mark.lxc)
 #: Outside a container, the health check would miss the ports of other tests that end meanwhile.
 only_in_container = pytest.mark.parametrize("post", [CONTAINER], indirect=True)
@@ -116,7 +116,7 @@ def test_apply_takes_three_pct_calls(post: Post) -> None:
 
 
 @only_in_container
-def test_apply_takes_at_most_seven_pct_calls_with_any_number_of_probes(post: Post) -> None:
+def test_apply_takes_at_most_eight_pct_calls_with_any_number_of_probes(post: Post) -> None:
     result = post.go(Plan(probes=PROBES))
     assert result.outcome == "ok", result.reason
     assert post.calls <= WITH_PROBES
