@@ -6,7 +6,10 @@
 #   - it has the release's mark, such as +deb12u3, or
 #   - the release offers an older version, so that the step is a part of one that the distribution makes, or
 #   - it has a plain revision of Debian, the update has the mark, and at most the last number of the upstream
-#     version differs: that is the first update after a release.
+#     version differs: that is the first update after a release, or
+#   - it is Ubuntu's build for this release, such as -0ubuntu1~24.04.1.
+#
+# Ubuntu's updates include new series, such as containerd 2.2 after 1.7. Those count as a vendor's release.
 
 # Print name and origin for each upgrade of a plan: distribution, backport, vendor, other_release or unknown.
 update_origins() { # plan; $work/policy has the output of apt-cache policy
@@ -20,7 +23,7 @@ update_origins() { # plan; $work/policy has the output of apt-cache policy
             if (number == "" || codename == "") return "unknown"
             return index(codenames, " " codename " ") ? "distribution" : "other_release"
         }
-        function series(version) { sub(/-[^-]*$/, "", version); sub(/[+~].*/, "", version); sub(/\.[0-9]+$/, "", version); return version }
+        function series(version) { sub(/-[^-]*$/, "", version); sub(/([+~]|ubuntu).*/, "", version); sub(/\.[0-9]+$/, "", version); return version }
         function of_dropped(name, old, new,    mark) {
             mark = "[+~]deb" number "u[0-9]+(\\+b[0-9]+)?$"
             if (old ~ /bpo[0-9]/) return "backport"
@@ -28,12 +31,18 @@ update_origins() { # plan; $work/policy has the output of apt-cache policy
             if (old ~ /[+~]deb[0-9]+u[0-9]+$/) return "other_release"
             if (old !~ /ppa/ && oldest[name] > position[name, old]) return "distribution"
             if (old ~ /(^|-)[0-9.]+(\+b[0-9]+)?$/ && new ~ mark && series(old) "" == series(new) "") return "distribution"
+            if (old ~ ("-[0-9]+ubuntu[0-9]+[~.]" number "(\\.[0-9]+)*$")) return "distribution"
             return "unknown"
+        }
+        # A date, as of tzdata, is no series.
+        function is_new_series(old, new) {
+            return new ~ /ubuntu/ && series(new) !~ /(^|[.:])20[0-9][0-9]/ && series(old) "" != series(new) ""
         }
         FILENAME == ARGV[2] {
             split($0, step, "\t"); name = step[1]
             found = origin[name, step[3]]
             if (found == "distribution") found = origin[name, step[2]] != "" ? origin[name, step[2]] : of_dropped(name, step[2], step[3])
+            if (found == "distribution" && is_new_series(step[2], step[3])) found = "vendor"
             print name, (found == "" ? "unknown" : found)
             next
         }

@@ -35,6 +35,11 @@ DEBIAN = {
 UBUNTU = {
     "14.19-0ubuntu0.22.04.1 jammy-security, 14.18-0ubuntu0.22.04.1, 14.2-1ubuntu1 jammy": "distribution",
     "1:10.6.22-0ubuntu0.22.04.1 jammy-security, 1:10.3.39-0ubuntu0.20.04.2": "unknown",
+    "2.2.1-0ubuntu1~22.04.1 jammy-security, 1.7.28-0ubuntu1~22.04.1, 1.5.9-0ubuntu3 jammy": "vendor",
+    "8.0.21-0ubuntu1~22.04.1 jammy-security, 8.0.20-0ubuntu1~22.04.1": "distribution",
+    "8.0.21-0ubuntu1~22.04.1 jammy-security, 8.0.20-0ubuntu1~22.04.1~ppa1": "unknown",
+    "2025b-0ubuntu0.22.04.1 jammy-security, 2022a-0ubuntu1 jammy": "distribution",
+    "2.4.5ubuntu0.1 jammy-security, 2.4.5 jammy": "distribution",
     "346-1~bpo22.04.1 jammy-backports, 264-1 jammy": "backport",
 }
 
