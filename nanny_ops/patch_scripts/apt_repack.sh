@@ -59,7 +59,7 @@ read_control() { # package
 # overwrite it. A deleted one is packed empty: otherwise dpkg would forget it, and the next update would bring it back.
 sort_paths() {
     cut -f 3 located >places
-    with_paths places stat -c "%F$tab%s$tab%n" >present 2>absent
+    with_paths places stat -c "%F$tab%s %d:%i$tab%n" >present 2>absent
     if [ -s absent ] && grep -v -E 'No such file|Not a directory' absent >&2; then return 1; fi
     : >sums
     if [ -s conffiles ]; then
@@ -69,7 +69,7 @@ sort_paths() {
     fi
     awk -F '\t' 'FILENAME == "conffiles" { packaged[$1] = $2; next }
         FILENAME == "sums" { sum[substr($0, 35)] = substr($0, 1, 32); next }
-        FILENAME == "present" { type[$3] = $1; size[$3] = $2; next }
+        FILENAME == "present" { type[$3] = $1; split($2, found, " "); size[$3] = found[1]; inode[$3] = found[2]; next }
         $2 in packaged {
             if (packaged[$2] == "obsolete" || (($3 in type) && sum[$3] != packaged[$2] "")) next
             print $2 >"tree/DEBIAN/conffiles"
@@ -77,7 +77,7 @@ sort_paths() {
         }
         !($3 in type) { next }
         type[$3] == "directory" { print "." $2 >"folders"; next }
-        { bytes += size[$3] }
+        !counted[inode[$3]]++ { bytes += size[$3] } # the archive keeps hard links
         $2 == $3 { print $2 >"files"; next }
         { print $2 "\t" $3 >"diverted" }
         END { printf "%d\n", bytes / 1024 }' conffiles sums present located

@@ -73,3 +73,12 @@ def test_a_deleted_conffile_is_removed_again_unless_the_admin_has_written_it_sin
     (system.info / "app.nanny-deleted").write_text(f"{etc}/deleted\n{etc}/written\n")
     system.run("finish_repacked app")
     assert read(etc) == {"written": "the admin's", "unlisted": ""}
+
+
+def test_hard_links_count_once_against_the_limit(system: System) -> None:
+    etc = system.root / "etc"
+    write(etc, program="x" * 600_000)
+    (etc / "alias").hardlink_to(etc / "program")
+    system.install("app", "2", files=(etc / "program", etc / "alias"))
+    assert set(repack(system)[0]) == {"program", "alias"}
+    assert Path(f"{system.root}/out{etc}/alias").stat().st_nlink == 2
