@@ -14,7 +14,8 @@ from nanny_ops.machine.run import ProcessResult
 
 #: Arguments: the mark, then for each program its time limit in seconds, maximum output in bytes, stream to return (1 or
 #: 2), number of arguments, and the arguments. Excess output is read and discarded, so that the program does not get
-#: SIGPIPE; a child that keeps the output open gets 4 s more than the program.
+#: SIGPIPE; a child that keeps the output open gets 4 s more than the program. After the time limit, the process group
+#: of ``timeout`` is killed, since a child that ignores SIGTERM can outlive it.
 SCRIPT = """
 mark=$1 number=0
 shift
@@ -29,8 +30,11 @@ while [ $# -gt 3 ]; do
     if [ "$stream" = 1 ]; then words="$words 2>/dev/null"; else words="$words 2>&1 >/dev/null"; fi
     printf '\\n%s %s\\n' "$mark" "$number"
     code=$({ {
-        eval "timeout -k 2 $seconds $words" 3>&- 4>&- </dev/null
-        echo "$?" >&4
+        eval "exec timeout -k 2 $seconds $words" 3>&- 4>&- </dev/null &
+        wait "$!" 2>/dev/null
+        code=$?
+        case $code in 124 | 137) kill -9 "-$!" 2>/dev/null ;; esac
+        echo "$code" >&4
     } | {
         timeout "$((seconds + 4))" head -c "$max_output"
         timeout "$((seconds + 4))" cat >/dev/null

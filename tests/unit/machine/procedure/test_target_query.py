@@ -74,3 +74,10 @@ def test_a_round_that_is_too_long_is_asked_in_several() -> None:
     assert [one.output.split()[0] for one in found] == [str(number) for number in range(10)]
     assert len(sizes) > 1
     assert max(sizes) < 64_000 / 3
+
+
+def test_a_child_that_ignores_sigterm_ends_with_its_hanging_query() -> None:
+    deaf = "(trap '' TERM; sleep 3; echo survived) & wait"
+    (found,) = ask(Query(argv=["sh", "-c", deaf], seconds=1))
+    assert found.timed_out
+    assert found.output == ""
