@@ -46,15 +46,18 @@ LAUNCH = 'setsid sh -c "$@" & wait $!'
 #: script would otherwise keep the stdout of ``pct exec`` open forever; the readers are killed two seconds after the
 #: script ends. They copy up to 64 MiB to files (twice that under bash) and continue when the caller is gone, so that a
 #: script survives its ``pct exec``. The exit code is written atomically to ``code``. The IDs of this session and of the
-#: two readers are recorded for HALT. ``relayed`` exists if the caller was there for all of stdout.
+#: two readers are recorded for HALT. ``relayed`` exists if the caller was there for all of stdout. ``tee`` tells
+#: that only with ``--output-error``, so with busybox the file never exists.
 SUPERVISE = """
 folder=$0 limit=$1
 shift
 mkfifo "$folder/out" "$folder/err" || exit 125
+strict=--output-error=warn
+tee $strict </dev/null >/dev/null 2>&1 || strict=
 keep() {
     trap '' PIPE XFSZ
     ulimit -f 131072 2>/dev/null
-    exec tee "$1"
+    exec tee $strict "$1"
 }
 (keep "$folder/stdout" <"$folder/out" 2>/dev/null) & out=$!
 (keep "$folder/stderr" <"$folder/err" >&2 2>/dev/null) & err=$!
@@ -63,7 +66,7 @@ timeout -k 10 "$limit" "$@" >"$folder/out" 2>"$folder/err" </dev/null
 code=$?
 { sleep 2; kill "$out" "$err"; } >/dev/null 2>&1 </dev/null &
 late=$!
-wait "$out" 2>/dev/null && true 2>/dev/null >"$folder/relayed"
+wait "$out" 2>/dev/null && [ -n "$strict" ] && true 2>/dev/null >"$folder/relayed"
 wait "$err" 2>/dev/null
 kill "$late" 2>/dev/null
 echo "$code" >"$folder/code.new" && mv "$folder/code.new" "$folder/code"

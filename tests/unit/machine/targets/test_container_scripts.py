@@ -139,3 +139,12 @@ def test_halt_ends_the_session_but_not_its_services(path, folder):
 
 def test_halt_succeeds_when_nothing_was_started(path, folder):
     assert sh(path, container_scripts.HALT, "sh", str(folder)).exit_code == 0
+
+
+@pytest.mark.parametrize(("reader", "is_relayed"), [("cat", True), ("head -c 1", False)])
+def test_output_counts_as_relayed_only_if_its_caller_has_stayed(path, folder, reader, is_relayed):
+    has_coreutils = "/usr/bin" in path
+    supervise = [container_scripts.SUPERVISE, str(folder), "60", "head", "-c", "300000", "/dev/zero"]
+    sh(path, f'sh -c "$@" | {reader} >/dev/null', "sh", *supervise)
+    assert (folder / "stdout").stat().st_size == 300_000
+    assert (folder / "relayed").exists() == (is_relayed and has_coreutils)
