@@ -21,7 +21,7 @@ RELEASES = ROOT / "tests" / "recorded" / "os-release.json"
 #: Distribution, its releases, its manager as the record names it, the script, and its names in os-release.
 ROWS = (
     ("Debian", "11, 12, 13", "apt", "apt.sh", ("debian",)),
-    ("Ubuntu", "20.04, 22.04, 24.04", "apt", "apt.sh", ("ubuntu",)),
+    ("Ubuntu", "20.04, 22.04, 24.04, 26.04", "apt", "apt.sh", ("ubuntu",)),
     ("Alpine", "3.x", "apk", "apk.sh", ("alpine",)),
     ("Fedora", "up to 40", "dnf", "dnf.sh", ("fedora",)),
     ("Fedora", "from 41 on", "dnf5", "dnf.sh", ("fedora",)),
