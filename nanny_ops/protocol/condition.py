@@ -14,7 +14,7 @@ from nanny_ops.protocol.verdict import NAMED, Breakage
 #: how a patch has left it. ``regressed``: its patch had passed, and a later check has found that something fails.
 ConditionState = Literal["works", "needs_repair", "given_up", "unknown", "regressed"]
 WORDS: dict[ConditionState, str] = {
-    "works": "works",
+    "works": "no known fault",
     "needs_repair": "needs repair",
     "given_up": "given up",
     "unknown": "health unknown",

@@ -25,7 +25,7 @@ MEANINGS: dict[Level, str] = {
     "degraded": "It works less well than before, or needs repair.",
     "unknown": "Its state is not known.",
     "failed": "It is not patched, or only in part.",
-    "warning": "It works as before, and something remains to do.",
+    "warning": "No harm is known, and something remains to do.",
     "pending": "A step is still to come.",
     "success": "Everything that was asked for is done.",
     "skipped": "It was left out on purpose.",

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 
 from nanny_ops.control.patching import offered
+from nanny_ops.protocol.logic.health import NO_NEW_FAULT
 from nanny_ops.protocol.logic.waiting_updates import needing_removal
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -13,13 +14,13 @@ Facts = dict[str, list[str]]
 NAMED = 5
 #: In the order of a report; programs read the keys.
 SENTENCES = {
-    "snapshot": "Protected by a snapshot.",
-    "backup": "Protected by a backup.",
-    "earlier_backup": "Protected only by an earlier backup{of}.",
+    "snapshot": "A snapshot was made.",
+    "backup": "A backup was made.",
+    "earlier_backup": "It had only an earlier backup{of}.",
     "backup_refused": "No new one was made: {names}",
     "rehearsed": "It was rehearsed on a clone.",
     "unproven": "The rehearsal proves nothing about {names}.",
-    "checked": "Its services ran and answered after the patch.",
+    "checked": f"{NO_NEW_FAULT}.",
     "observed": "It is watched for regressions for a week.",
     "unwatched": "{names}",
     "only_running": "Only seen running, not asked: {names}.",
@@ -143,9 +144,6 @@ def sentences(facts: Mapping[str, Sequence[str]]) -> list[str]:
     found = []
     for kind, names in facts.items():
         if kind == "images" and "image_versions" in facts:
-            continue
-        if kind == "checked" and "only_running" in facts:
-            found.append("Its services ran after the patch.")
             continue
         listed, files = first_of(names, NAMED), counted(len(names), "new configuration file")
         found.append(SENTENCES[kind].format(names=listed, files=files, of=listed and f" of {listed}"))

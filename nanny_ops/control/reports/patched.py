@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from nanny_ops.control.reports import notes
 from nanny_ops.control.reports.results import DONE, Result
 from nanny_ops.control.reports.target_item import item_of, names_of, package_lines, verdict_of
+from nanny_ops.protocol.logic.health import NO_NEW_FAULT
 from nanny_ops.protocol.report import ReportItem, ReportSection, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -84,11 +85,10 @@ def _protection(targets: Sequence[ReportTarget]) -> str:
 
 def _checks(targets: Sequence[ReportTarget]) -> str:
     healthy = sum("checked" in item.facts and verdict_of(item).tone != "bad" for item in targets)
-    and_answer = "" if any("only_running" in item.facts for item in targets) else " and answer"
     if healthy == len(targets):
-        return f"The services have started{and_answer}."
+        return f"{NO_NEW_FAULT}."
     if healthy:
-        return f"The services are known to run{and_answer} on {healthy:,} of {len(targets):,}."
+        return f"{NO_NEW_FAULT} on {healthy:,} of {len(targets):,}."
     return "No check has shown the services to be healthy."
 
 
@@ -97,7 +97,7 @@ def _observation(targets: Sequence[ReportTarget]) -> str:
     if not observed:
         return ""
     where = "" if observed == len(targets) else f" on {observed:,} of {len(targets):,}"
-    return f"They are watched for a week{where}.{_unwatched(targets)}"
+    return f"Services are watched for a week{where}.{_unwatched(targets)}"
 
 
 def _unwatched(targets: Sequence[ReportTarget]) -> str:

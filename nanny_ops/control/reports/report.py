@@ -361,17 +361,17 @@ def _lead(
     period = wording.local(subject.started_at, zone)
     end = max((child.finished_at for child in children if child.finished_at), default=None)
     is_between_orders = subject.state in {"running", "baking"} and (subject.run is None or subject.run.is_open)
-    if is_between_orders or any(child.status in OPEN for child in children):
+    is_running = is_between_orders or any(child.status in OPEN for child in children)
+    if is_running:
         period += ", still running"
     elif end is not None and (until := wording.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
-    verdict = (
-        f"{counted(len(attention), 'item needs', 'items need')} attention." if attention else "Nothing needs attention."
-    )
-    if parts.findings and not attention:
-        verdict = "Nothing in this run needs attention."
-    if attention and (since := [entry.target.name for entry in parts.entries if entry.is_patched_since]):
-        verdict = f"{counted(len(attention), 'item')} needed attention. Patched since: {first_of(since, NAMED)}."
+    if not attention:  # only the overview speaks for the whole fleet
+        verdict = f"Nothing needs attention in this run{' so far' if is_running else ''}."
+    elif since := first_of([entry.target.name for entry in parts.entries if entry.is_patched_since], NAMED):
+        verdict = f"{counted(len(attention), 'item')} needed attention. A later patch has passed on {since}."
+    else:
+        verdict = f"{counted(len(attention), 'item needs', 'items need')} attention."
     if broken := [entry.target.name for entry in parts.entries if entry.needs_repair]:
         verdict += f" To repair: {first_of(broken, NAMED)}."
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""

@@ -225,7 +225,8 @@ def _to_target(facts: _Facts, changes_of: Mapping[str, list[Change]], details: M
     if kept_back := noted.get("needs_removal"):
         noted["removal_commands"] = [f"'{removal_command(kept_back, facts.target.partition(':')[2], facts.name)}'"]
     noted = notes.with_earlier(noted, [restored(details.get(key, {})) for key in earlier])
-    if _verdict(facts).has_lasting_loss:  # its last check has compared it with a state that had the loss
+    # A later check overrules that of the patch, and one after a lasting loss compares with a state that had the loss.
+    if _verdict(facts).level in DOWN or _verdict(facts).has_lasting_loss:
         noted.pop("checked", None)
     only_counts = patch is not None and (
         reason == patch.reason or bool(facts.kept and search and search.stop != "obstacle")

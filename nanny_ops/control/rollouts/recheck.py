@@ -27,7 +27,7 @@ from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.logic.step_end import StepEnd
-from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.operation import OPEN, Outcome
 from nanny_ops.protocol.text.clock import EPOCH
 
 #: A target is not checked again so soon after its last check.
@@ -85,11 +85,13 @@ def withdraw(run: Run) -> None:
 
 def results(tx: Tx, targets: Sequence[Target]) -> dict[Place, bool]:
     """Return whether each target was rechecked; empty if none was. One whose last check was recent needed none."""
+    ended = {one.orders.recheck: one for one in targets if one.orders.recheck and one.waiting_since is None}
+    # A verdict has no warning for a recheck that an admin has withdrawn.
     rechecked = {
-        target.place
-        for target in targets
-        if target.orders.recheck and target.waiting_since is None
-        if not rollout_verdict.of(target).reason("not_rechecked")
+        ended[key].place
+        for key, order in order_store.get_many(tx, list(ended)).items()
+        if order.outcome != Outcome.CANCELLED
+        if not rollout_verdict.of(ended[key]).reason("not_rechecked", "health_unknown")
     }
     if not rechecked:
         return {}

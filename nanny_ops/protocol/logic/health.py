@@ -8,6 +8,10 @@ from nanny_ops.protocol.patch_report import LATENT, PatchReport, ProbeResult, Se
 
 #: The name of the probe that compares all services with their state before the patch.
 SERVICES = "services"
+#: All that a healthy watch shows: the target may have no service, one that was not asked, or one that failed before.
+NO_NEW_FAULT = "The health check found no new fault"
+#: Only for a target that :func:`was_checked`, and whose verdict has no loss.
+AS_BEFORE = "It runs as before"
 _DOWN = ("gone", "failed", "crashing")
 
 
@@ -84,6 +88,11 @@ def after_lasting_loss(snapshot: str, *, has_helped: bool) -> str:
     if has_helped:
         return f"Rolled back to {snapshot}, which has ended one failure; another loss stays."
     return f"Rolled back to {snapshot}, but the loss stays, so the updates are not its cause."
+
+
+def was_checked(patch: PatchReport) -> bool:
+    """Return whether a check has seen the target after a patch; without one, a good verdict only lacks bad news."""
+    return patch.watch is not None or any(probe.healthy for probe in patch.probes if probe.stage != "before")
 
 
 def excused_by(patch: PatchReport) -> set[str]:

@@ -234,7 +234,7 @@ def _protection(terms: RolloutTerms, targets: Sequence[PlannedTarget]) -> Iterat
 def _sure_snapshots(targets: Sequence[PlannedTarget]) -> Iterator[str]:
     snapshots = [target for target in targets if target.protection == "snapshot"]
     if names := join(target.name for target in snapshots if not target.protection_gap):
-        yield f"Protected by a snapshot: {names}."
+        yield f"A snapshot is made: {names}."
 
 
 def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
@@ -243,7 +243,7 @@ def _weak_protection(targets: Sequence[PlannedTarget]) -> Iterator[str]:
         "A snapshot is tried", [(one.protection_gap, one.name) for one in snapshots if one.protection_gap]
     )
     if names := join(target.name for target in targets if target.protection == "backup"):
-        yield f"Protected by a backup, which is not restored automatically: {names}."
+        yield f"Only a backup, which is not restored automatically: {names}."
     bare = [(target.protection_gap, target.name) for target in targets if target.protection == "none"]
     yield from _by_reason(UNPROTECTED, bare)
     if names := join(one.name for one in targets if ALLOW_BIND_SNAPSHOTS in one.warning and not one.served_storages):

@@ -37,7 +37,8 @@ def fields(row: Mapping[str, Any]) -> dict[str, str]:
     condition, story = _read(row)
     since = f" since {written(condition.since)}" if condition.since else ""
     label = "failure" if story.headlines() else "notes"
-    return {"condition": condition.words + since, label: "\n".join(story.facts()), "next step": story.next_step}
+    words = condition.state if is_piped() and not condition.needs_attention else condition.words
+    return {"condition": words + since, label: "\n".join(story.facts()), "next step": story.next_step}
 
 
 def _read(row: Mapping[str, Any]) -> tuple["Condition", "Story"]:

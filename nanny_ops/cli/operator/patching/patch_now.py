@@ -368,7 +368,7 @@ def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: boo
             lines.append(f"{target.name} still needs repair: what an earlier patch broke was not seen to work.")
             lines.append("'nanny-ops status' names the loss. If it is fine as it is, add --accept-loss.")
         else:
-            lines.append(f"{target.name} is repaired: what an earlier patch broke works again.")
+            lines.append(f"{target.name} needs no repair any more.")
     return lines
 
 

@@ -12,7 +12,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import PatchOperation
-from nanny_ops.protocol.verdict import DOWN, PASSED, TargetVerdict
+from nanny_ops.protocol.verdict import PASSED, TargetVerdict
 
 #: The newest orders of a target among which a later patch is looked for.
 _LATER_ORDERS = 50
@@ -66,7 +66,9 @@ def _state(tx: Tx, order: StoredOrder, verdict: TargetVerdict) -> str:
         return "It was patched again or rolled back since; its own page shows the result."
     if verdict.reason(Outcome.ROLLED_BACK) is None:
         return _packages(verdict)
-    return "" if verdict.level in DOWN else "It runs as before, without the updates of this patch."
+    if not verdict.is_restored:
+        return ""
+    return f"{patch_story.after_rollback(tx, order)}, without the updates of this patch."
 
 
 def _packages(verdict: TargetVerdict) -> str:

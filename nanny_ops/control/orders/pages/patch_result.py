@@ -15,11 +15,11 @@ from nanny_ops.control.patching.failure import next_steps
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.rollouts.store.rollout_store import Target
+from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.verdict import TargetVerdict
 
 INSTALLED = "The updates are installed."
-HEALTHY = "Its services ran and answered after the patch."
 UNCHECKED = "No health check has compared its services."
 _DOING = {"reboot": "The updates are installed, and a reboot follows.", "probe": "Its services are being checked."}
 
@@ -75,15 +75,14 @@ def _with_remainder(tx: Tx, order: StoredOrder, result: PatchResult) -> PatchRes
 
 def _as_success(result: PatchResult, patch: PatchOperation, target: Target | None) -> PatchResult:
     report = patch.report
-    lines = []
+    lines, tone = [], "ok"
     if report and report.watch and report.watch.result == "healthy":
-        lines.append(HEALTHY)
-    if target and target.orders.reboot:
-        lines.append("It was rebooted.")
-    tone = "ok"
-    if not lines and not (report and report.probes):
+        lines.append(f"{health.NO_NEW_FAULT}.")
+    elif not (report and health.was_checked(report)):
         tone = "plain"
         lines.append(UNCHECKED)
+    if target and target.orders.reboot:
+        lines.append("It was rebooted.")
     facts = [Fact("Afterwards", lines)] if lines else []
     return replace(
         result, tone=tone, title="The packages were downgraded." if patch.downgrade else INSTALLED, facts=facts

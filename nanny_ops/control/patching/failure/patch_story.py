@@ -22,7 +22,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.condition import Story
-from nanny_ops.protocol.logic import incomplete
+from nanny_ops.protocol.logic import health, incomplete
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport, restored
@@ -73,6 +73,11 @@ def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: st
     told = story.of_verdict(order_id, verdict)
     remedy = verdict.remedy(target, order_id, guest=status_update.guest_in_command(tx, order))
     return replace(told, notes=[*told.notes, *verdict.further()], next_step=remedy)
+
+
+def after_rollback(tx: Tx, patch: StoredOrder) -> str:
+    """Return the start of a sentence on a guest whose verdict says that its rollback has succeeded."""
+    return health.AS_BEFORE if health.was_checked(_report_of(tx, patch)) else "It is back at its snapshot"
 
 
 def _with_tries(told: Story, verdict: TargetVerdict) -> Story:

@@ -1,4 +1,4 @@
-"""The story of a guest whose tries have ended, and that has passed its last check."""
+"""The story of a guest whose tries have ended without a failed last check."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -10,6 +10,7 @@ from nanny_ops.control.patching.failure import condition, held_versions, next_st
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.logic import health
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.search import STOPS, SearchRecord, Try
 from nanny_ops.protocol.verdict import CODES
@@ -36,6 +37,12 @@ class Tries:
         """Return the versions that they have left held, and that still are."""
         suspects = set(self.history.suspects)
         return [(one.name, one.version) for one in self.record.held if (one.name, one.version) in suspects]
+
+    @property
+    def was_checked(self) -> bool:
+        """Return whether a check has seen the guest itself after the last try that has changed it."""
+        changing = [one for one in self.record.tries if one.is_rolled_back or one in self.record.kept]
+        return bool(changing) and health.was_checked(self.reports[changing[-1].order_id])
 
     @property
     def has_loss(self) -> bool:
@@ -69,9 +76,9 @@ def _summary(tries: Tries) -> str:
     if tries.has_loss:
         return CODES["loss_stays"].sentence
     today = condition.of(tries.history)
-    if today.may_be_broken:
-        return f"Its condition is now: {today.words}. It had passed the last check of these tries."
-    return "It works."
+    if today.has_fault:
+        return f"Its condition is now: {today.words}."
+    return f"{health.AS_BEFORE}." if tries.was_checked and tries.history.first_symptom is None else ""
 
 
 def _cause(tries: Tries) -> str:

@@ -49,7 +49,7 @@ def of(tx: Tx, target: ReportTarget) -> End | None:
     record = tries.record
     missing, fixes = _missing(tx, tries)
     told = tries_story.of(tx, tries, lacks_fixes=bool(fixes))
-    told = replace(told, summary=f"{told.summary} {_installed(target, tries, fixes)}")
+    told = replace(told, summary=f"{told.summary} {_installed(target, tries, fixes)}".lstrip())
     lines = [*told.facts(), *explanation.lines(tx, tries.patch.id)]
     result = Result.PATCHED.value if record.kept else target.result
     status = f"{result}, updates held back" if record.held else result

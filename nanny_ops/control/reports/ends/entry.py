@@ -310,7 +310,7 @@ def _problem(tx: Tx, item: ReportTarget, proposed: Collection[str]) -> ReportIte
             state, undone = story.RESTORED, []
         elif next_steps.goes_on(tx, patch) and not left_broken.condition_of(tx, patch).may_be_broken:
             lacks = f", and still lacks {counted(len(item.security), 'security fix')}" if undone else ""
-            state, undone = f"It runs as before{lacks}.", []
+            state, undone = f"{patch_story.after_rollback(tx, patch)}{lacks}.", []
     advice = [state, told.next_step]
     if item.order_id in proposed:
         advice.append("'nanny-ops hold proposals' shows how to hold the suspect back.")

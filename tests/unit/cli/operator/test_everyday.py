@@ -60,7 +60,7 @@ def test_patch_previews_confirms_and_then_patches_and_reboots(sim: SimulatedFlee
     done = run("patch 110", "y\n")
     assert done.exit_code == 0, (done.output, done.exception)
     assert "A snapshot is tried" in done.stderr, "its disks are not known"
-    assert "Protected by a snapshot" not in done.stderr
+    assert "A snapshot is made" not in done.stderr
     assert "The snapshot of a successful patch stays for 72 hours." in done.stderr
     assert done.stderr.index("A reboot follows") < done.stderr.index("Patch 110 shop on n1 now?")
     assert "Patching.\nRebooting.\n" in done.stderr

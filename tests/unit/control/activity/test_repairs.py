@@ -56,7 +56,7 @@ def test_patch_and_status_tell_a_broken_guest_from_a_repaired_one(sim: Simulated
     assert "shop still needs repair" in said("patch shop --yes")
     assert "shop needs repair" in said("status")
     sim.machines["shop"].reported = {"abilities": {"cart": ["ok"]}}
-    assert "shop is repaired" in said("patch shop --yes")
+    assert "shop needs no repair any more" in said("patch shop --yes")
     assert "needs repair" not in said("status")
 
 

@@ -299,7 +299,7 @@ def test_an_update_that_only_waits_for_a_hold_raises_no_alarm_while_that_lasts(s
     assert mails(site, fleet) == []
     assert status(fleet) == []
     assert "On hold as you chose" in fleet.morning_report()
-    assert "Nothing needs attention." in fleet.morning_report()
+    assert "Nothing needs attention in this run." in fleet.morning_report()
     is_fix = waiting.startswith("lib")
     assert (waiting in held_for_cves(fleet, "lxc:100")) == is_fix
     fleet.call(hold_admin.remove, hold.id)

@@ -1,6 +1,7 @@
 """The summary of a report stays short for any fleet, and loses nothing that needs attention or is unknown."""
 
 from datetime import datetime
+from typing import Any
 
 import pytest
 
@@ -63,16 +64,23 @@ def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> Non
     assert "No check has shown the services to be healthy." in text_of(play(sim))
     sim.machines["x1"].reported = {"watch": Watch(result="healthy")}
     text = text_of(play(sim))
-    assert "to run and answer on 1 of 3." in text
+    assert "found no new fault on 1 of 3." in text
     assert "x1, y2, z3: updates not known" in text
 
 
-def test_an_application_that_was_not_asked_is_not_said_to_answer(sim: SimulatedFleet) -> None:
+@pytest.mark.parametrize("seen", [{}, {"only_running": ["cron.service"]}, {"unasked_applications": ["shop.service"]}])
+def test_services_that_were_not_asked_are_not_said_to_answer(sim: SimulatedFleet, seen: dict[str, Any]) -> None:
     for guest in sim.machines.values():
-        guest.reported = {"watch": Watch(result="healthy", unasked_applications=["shop.service"])}
+        guest.reported = {"watch": Watch(result="healthy", **seen)}
     report = play(sim)
-    assert "The services have started." in text_of(report)
-    assert "Its services ran after the patch." in as_text(report.sections, "", 900)
+    for text in (text_of(report), as_text(report.sections, "", 900)):
+        assert "The health check found no new fault." in text
+        assert "answer" not in text
+
+
+def test_a_snapshot_that_is_gone_is_not_said_to_protect(sim: SimulatedFleet) -> None:
+    sim.machines["x1"].protection = Protection(kind="snapshot", name="nanny-1", kept=False)
+    assert play(sim).targets[0].notes == ["A snapshot was made."]
 
 
 def test_a_failed_backup_is_not_reported_beside_the_backup_that_the_patch_has_made(sim: SimulatedFleet) -> None:

@@ -46,6 +46,12 @@ class LosesByItself(Flaky):
         return replace(found, outcome="rollback_failed", report=report)
 
 
+class Unchecked(Fleet):
+    def _result(self, job: Job) -> ResultMetadata:
+        found = super()._result(job)
+        return replace(found, report=replace(found.report, watch=None, probes=[]))
+
+
 class Restorable(Fleet):
     def _result(self, job: Job) -> ResultMetadata:
         found = super()._result(job)
@@ -78,10 +84,10 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
 @pytest.mark.parametrize(
     ("traits", "heading", "told"),
     [
-        ({}, HELD, "It works. It got 7 updates, with 2 security fixes."),
+        ({}, HELD, "It runs as before. It got 7 updates, with 2 security fixes."),
         ({"names_suspects": False}, HELD, "3 rollbacks, which have discarded the data written in 2"),
         ({"needs": {"a": "shop"}}, HELD, "No module named 'basket'"),
-        ({"packages": ["shop"]}, HELD, "It works. No update was installed."),
+        ({"packages": ["shop"]}, HELD, "It runs as before. No update was installed."),
         ({"guilty": "", "stops_at": {("shop", 2): False}}, HELD, "The installation of shop 2 fails."),
         ({"kind": Flaky, "names_suspects": False}, "Patched", "nothing is held back"),
         ({"guilty": "libssl"}, ATTENTION, "Security fixes not installed: libssl."),
@@ -215,6 +221,13 @@ def test_later_reports_repeat_a_loss_while_it_lasts(site: Site, kind: type, guil
     assert "To repair" not in fleet.last_report().lead
 
 
+def test_tries_without_a_check_do_not_say_how_the_guest_runs(site: Site) -> None:
+    fleet = make(site, kind=Unchecked)
+    night(site, fleet)
+    assert "It got 7 updates" in fleet.morning_report()
+    assert "runs as before" not in fleet.morning_report()
+
+
 def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> None:
     fleet = make(site)
     *_, mail = night(site, fleet)
@@ -225,7 +238,7 @@ def test_a_guest_that_broke_after_its_tries_is_not_said_to_work(site: Site) -> N
     item = fleet.last_report().summary[0].items[0]
     assert item.status.startswith("needs repair, patched")
     assert item.advice.count("--accept-loss") == 1
-    assert "It works" not in fleet.morning_report()
+    assert "It runs as before" not in fleet.morning_report()
 
 
 def test_the_data_of_a_report_names_a_broken_guest_whose_patch_has_succeeded(site: Site) -> None:

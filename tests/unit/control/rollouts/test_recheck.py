@@ -10,6 +10,7 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.patch_report import Watch
+from nanny_ops.protocol.report import WorkReport
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WATCHED, codes, watch_all
@@ -24,6 +25,16 @@ def watched(sim: SimulatedFleet) -> None:
     watch_all(sim)
 
 
+def report_of(sim: SimulatedFleet, key: str) -> WorkReport:
+    return sim.database.read_now(
+        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
+    )
+
+
+def with_fact(sim: SimulatedFleet, key: str, fact: str) -> set[str]:
+    return {target.name for target in report_of(sim, key).targets if fact in target.facts}
+
+
 def is_over(sim: SimulatedFleet, key: str) -> bool:
     return sim.database.read_now(
         lambda tx: report_subject.is_over(tx, report_subject.get(tx, PERSON, key, sim.now), sim.now)
@@ -35,12 +46,14 @@ def test_a_guest_that_fails_after_its_watch_is_reported_and_not_rolled_back(sim:
     key = sim.start(rings=CANARY, **TERMS)
     sim.run(600)
     assert (sim.get(key).state, sim.get(key).verdict_counts, is_over(sim, key)) == ("baking", {"success": 6}, False)
+    assert "Nothing needs attention in this run so far." in report_of(sim, key).lead
     sim.machines["db"].probed = BROKEN
     sim.run()
     rollout, verdict = sim.get(key), sim.targets(key)["db"].verdict
     assert (rollout.state, rollout.outcome, is_over(sim, key)) == ("completed", "partial", True)
     assert rollout.verdict_counts == {"degraded": 1, "success": 5}
     assert (codes(sim, key, "db"), sim.begun("rollback")) == (["failed_later"], [])
+    assert with_fact(sim, key, "checked") == set(GUESTS) - {"db"}
     assert "'nanny-ops snapshot rollback 103'" in verdict.remedy("lxc:103", "")
     last_patch = max(job.end for job in sim.jobs if job.kind == "apply")
     assert min(job.start for job in sim.jobs if job.kind == "dry-run") == last_patch + timedelta(minutes=15)
@@ -123,6 +136,7 @@ def test_an_abort_withdraws_the_recheck(sim: SimulatedFleet) -> None:
     sim.silent.clear()
     sim.run()
     assert (sim.get(key).state, sim.begun("dry-run"), is_over(sim, key)) == ("aborted", [], True)
+    assert with_fact(sim, key, "rechecked") == set()
 
 
 def test_a_retry_forgets_the_earlier_recheck(sim: SimulatedFleet) -> None:
@@ -140,6 +154,7 @@ def test_a_recheck_of_unknown_health_is_not_called_good(sim: SimulatedFleet) -> 
     key = sim.start(**TERMS)
     sim.run()
     assert codes(sim, key, "db") == ["health_unknown"]
+    assert with_fact(sim, key, "rechecked") == set(GUESTS) - {"db"}
 
 
 def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) -> None:

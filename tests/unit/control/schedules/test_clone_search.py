@@ -95,7 +95,7 @@ def test_the_report_has_one_entry_with_the_rollback_the_proof_and_the_other_upda
     report = fleet.last_report()
     (entry,) = [item for section in report.summary for item in section.items if item.name == "shop"]
     assert (report.title, report.severity) == ("web: 1 patched, shop 2 held back", "warning")
-    assert entry.lines[0].startswith("It works. It got 20 updates")
+    assert entry.lines[0].startswith("It runs as before. It got 20 updates")
     assert entry.lines[1:] == [
         "Before the rollback: app.service has failed.",
         "The cause is shop 2, proven on a clone. It is held back until there is a newer version.",

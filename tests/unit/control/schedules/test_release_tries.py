@@ -115,7 +115,7 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     report = fleet.night()
     search = fleet.targets(fleet.runs()[0].rollout_id)["shop"].verdict.search
     assert (fleet.pending(), [one.name for one in search.held]) == ({"shop": [guilty]}, [guilty])
-    assert f"It works. It got {len(guest.has) - 1} updates" in report
+    assert f"It runs as before. It got {len(guest.has) - 1} updates" in report
     assert "Nothing to do." in report
     (reported,) = fleet.last_report().targets
     assert bare(guilty) in report.partition("The cause is ")[2].partition(", proven")[0]
@@ -123,4 +123,4 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     assert reported.facts.get("images_held", []) == ([bare(guilty)] if guilty.startswith("image:") else [])
     report = fleet.night()
     assert (fleet.pending(), len(guest.rollbacks)) == ({"shop": [guilty]}, search.rollbacks)
-    assert "Nothing needs attention. HELD BACK - shop" in report
+    assert "Nothing needs attention in this run. HELD BACK - shop" in report

@@ -257,7 +257,7 @@ def test_the_second_week_in_the_cli(lab: Homelab, terminal: Terminal) -> None:
     assert SUSPECT in said("patch shop --yes")
     assert lab.guests["shop"].has == {"libssl": 3, "cart": 1}
     assert "still lacks" not in terminal.report()
-    assert "Patched since: shop." in terminal.report()
+    assert "A later patch has passed on shop." in terminal.report()
     assert f"(held back: {SUSPECT})" in said("report")
     assert "shop" not in said("rollout list --wide")
     assert '"shop"' in said("rollout list --json")

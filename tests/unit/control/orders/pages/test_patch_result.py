@@ -41,7 +41,7 @@ def test_a_good_patch_shows_its_verdict_reboot_packages_and_rollback(
 ) -> None:
     vars(sim.machines["shop"]).update(reboot_required=True, reported={"watch": Watch(result="healthy")})
     page = patched(console, fleet, sim)
-    for words in ("ran and answered", "It was rebooted.", "openssl", "nanny-1"):
+    for words in ("found no new fault", "It was rebooted.", "openssl", "nanny-1"):
         assert words in page
     assert "needs a reboot" not in page
     (link,) = re.findall(r'href="(/console/snapshots/[^"]+)">Roll back', page)
@@ -133,3 +133,19 @@ def test_the_overview_gives_the_reason_of_a_held_fix_beside_one_that_was_left(
     ]
     assert "shop: Security fixes not installed: tls (on hold: Frozen), zlib" in detail
     assert "to install" not in detail
+
+
+@pytest.mark.parametrize(
+    ("outcome", "told"), [("ok", "No health check has compared"), ("rolled_back", "It is back at its snapshot")]
+)
+def test_a_patch_without_a_check_does_not_say_how_the_guest_runs(
+    console: TestClient, fleet: TestClient, sim: SimulatedFleet, outcome: str, told: str
+) -> None:
+    sim.machines["shop"].outcome = outcome
+    request = {"select": {"names": ["shop"]}, "policy": {"mode": "apply"}, "reboot": "always"}
+    fleet.post("/api/rollouts", json=request).raise_for_status()
+    sim.run(400)
+    (patch,) = [job.order.id for job in sim.jobs if job.kind == "apply"]
+    page = console.get(f"/console/orders/{patch}").text
+    assert told in page
+    assert "runs as before" not in page

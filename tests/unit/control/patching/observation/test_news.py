@@ -101,7 +101,7 @@ def test_a_suspicion_is_told_and_holds_nothing(sim: ObservedFleet) -> None:
     sim.schedule()
     report = sim.night()
     assert "may have a regression" in report
-    assert "Nothing in this run needs attention" not in report
+    assert "Nothing needs attention" not in report
     assert sim.pending() == {}
 
 

@@ -146,7 +146,7 @@ preview:
   elements: str
   returned: if O(state=present)
   version_added: 0.3.0
-  sample: ["Protected by a snapshot: web1 and db1."]
+  sample: ["A snapshot is made: web1 and db1."]
 """
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run

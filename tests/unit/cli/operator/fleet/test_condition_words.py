@@ -1,0 +1,11 @@
+"""A guest that no check has seen has the condition ``works`` too."""
+
+import pytest
+
+from nanny_ops.cli.operator.fleet import condition
+
+
+@pytest.mark.parametrize(("is_piped", "shown"), [(False, "no known fault"), (True, "works")])
+def test_only_a_pipe_gets_the_word_works(monkeypatch: pytest.MonkeyPatch, is_piped: bool, shown: str) -> None:
+    monkeypatch.setattr(condition, "is_piped", lambda: is_piped)
+    assert condition.fields({"condition": {"state": "works", "since": None}, "story": None})["condition"] == shown
