@@ -34,6 +34,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/versions.sh"
 . "${0%/*}/node.sh"
 . "${0%/*}/runtime.sh"
+. "${0%/*}/coverage.sh"
 . "${0%/*}/apt_get.sh"
 . "${0%/*}/apt_cause.sh"
 . "${0%/*}/apt_source.sh"
@@ -99,6 +100,7 @@ serves debian ubuntu devuan
 for program in apt-get apt apt-mark apt-config dpkg-query awk sed grep mktemp; do
     command -v "$program" >/dev/null 2>&1 || fail 3 "$program is not installed; this script supports $family."
 done
+report_coverage
 
 work=$(mktemp -d /var/tmp/nanny-apt.XXXXXXXX 2>&1) || {
     why=$work work=''

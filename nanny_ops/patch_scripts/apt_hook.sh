@@ -30,9 +30,16 @@ refused_offers() { # first line, last line
     fi
     sed -n "$1,$2p" "$work/offers"
 }
+# Print the beginning of a failure's cause if a hook has refused the whole plan.
+describe_refusal() {
+    ! hook_has_refused || printf ': a hook of apt has refused %s' "$(cut -f 1 "$work/plan" | head -n 10 | join ', ')"
+}
+hook_has_refused() {
+    grep -q -E '^(E|Error): Failure running script' "$work/errors"
+}
 # Print the refused versions as lines for $work/barred; nothing if the hooks refuse all.
 refused_by_hook() {
-    grep -q -E '^(E|Error): Failure running script' "$work/errors" || return 0
+    hook_has_refused || return 0
     # One line for each source package, whose binary packages mostly need each other in the same version.
     package_sources | awk -F '\t' 'FILENAME == "-" { source[$1] = $2; next }
         { name = $0; sub(/=.*/, "", name); key = name in source ? source[name] : name; line[key] = line[key] " " $0 }

@@ -161,7 +161,8 @@ read_indexes() {
             partly="no package repository is configured, so available updates are unknown; $(own_sources_advice)"
         return
     fi
-    ! grep -q 'Problem executing scripts' "$work/update" || note warning text "a hook of apt-get update failed$(describe_cause "$work/update")"
+    ! grep -q 'Problem executing scripts' "$work/update" ||
+        caution refresh_hook 'apt-get update' '' "A hook of apt-get update failed$(describe_cause "$work/update"). Look for it in /etc/apt/apt.conf.d."
     repositories >"$work/repositories"
     unrefreshed | with_advice >"$work/dead"
     if [ ! -s "$work/dead" ]; then # a hook has failed, but all indexes were fetched; or none was tried

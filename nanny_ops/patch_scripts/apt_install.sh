@@ -97,7 +97,7 @@ carry_out() {
             refused_by_hook
         } >"$work/more"
         if [ ! -s "$work/more" ]; then
-            cause=$(describe_cause "$work/errors")
+            cause=$(describe_refusal)$(describe_cause "$work/errors")
             : >"$work/settled"
             configure_rest
             new_failures "$work/errors" "$work/settled" >"$work/failing"

@@ -9,7 +9,8 @@ can_rate=true
 # Write $work/versions, a line for each version that is newer than the installed one: name, installed version, version,
 # security, and "candidate" for the one that apt chooses or "pinned" for the newest one that only the administrator's
 # preferences keep away. Suites that have a lower priority as a whole, such as backports, offer no updates; the
-# security suite of this release always does. The last field is "outranked" if the candidate has a higher priority.
+# security suite of this release always does, and so does a vendor's repository for a package that no other one has.
+# The last field is "outranked" if the candidate has a higher priority.
 read_versions() {
     # shellcheck disable=SC2046 # names hold no blanks
     { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors" ||
@@ -21,9 +22,12 @@ read_versions() {
             for (i = 1; i <= count; i++) if (index(line, "n=" codename[i])) return 1
             return !count
         }
-        function close_package(    i, fixed, flag, kept) {
+        function close_package(    i, fixed, flag, kept, supplied) {
             fixed = name; sub(/:.*/, "", fixed); fixed = index(advised, "," fixed ",")
+            if (!chosen) chosen = installed # a negative pin on all versions leaves no candidate
             for (i = 1; i < chosen && !kept; i++) if (own_fix[i] || (weight[i] >= 500 && weight[i] >= weight[chosen])) kept = i
+            for (i = 1; i <= n; i++) if (official[i] || weight[i] > 100) supplied = 1
+            if (!kept && !supplied && chosen == installed) kept = 1
             for (i = installed - 1; i > 0; i--) {
                 fixed = fixed || fix[i]
                 flag = fixed ? "true" : classified == "true" && official[i] ? "false" : ""

@@ -28,6 +28,7 @@ begin() { # supported distributions; checks the requirements and creates a priva
     printf '%s\n' "$only" | sed '/^$/d' >"$work/only"
     for list in left modified locked skipped removals plan missed unfetched without along scripts; do : >"$work/$list"; done
     beside >"$work/beside-before"
+    report_coverage
 }
 
 # --- locks ---------------------------------------------------------------------------------------------------------

@@ -29,6 +29,7 @@ lock_words='system management is locked'
 . "${0%/*}/profile.sh"
 . "${0%/*}/node.sh"
 . "${0%/*}/runtime.sh"
+. "${0%/*}/coverage.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
 . "${0%/*}/rpm.sh"

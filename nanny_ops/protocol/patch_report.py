@@ -86,6 +86,10 @@ KERNEL_PINNED = "kernel_pinned"
 OVERWRITTEN = "overwritten"
 #: The code for packages whose previous versions are not saved; after a dry run, for those that would not be.
 NOT_SAVED = "not_saved"
+#: The codes for another program that installs updates, and for software whose updates no script checks.
+AUTOMATIC_UPDATES, NOT_CHECKED = "automatic_updates", "not_checked"
+#: The code for a hook of ``apt-get update`` that has failed; a dry run starts no such hook.
+REFRESH_HOOK = "refresh_hook"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -94,7 +98,8 @@ class Caution:
 
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
-    #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; or old_kernels.
+    #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; old_kernels; automatic_updates;
+    #: not_checked; or refresh_hook.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

@@ -82,6 +82,13 @@ def test_an_update_that_is_kept_back_names_what_is_in_its_way(root: Root) -> Non
     }
 
 
+def test_a_pin_that_leaves_no_candidate_is_reported_but_not_for_a_backport(root: Root) -> None:
+    install(root, Deb("barred", "1"), Deb("ported", "1"))
+    offer(root, security=[Deb("barred", "2")], backports=[Deb("ported", "2")])
+    root.write("/etc/apt/preferences.d/own", "Package: barred ported\nPin: version *\nPin-Priority: -1\n")
+    assert patch(root, "--dry-run") == (0, [], {"barred": ("2", "pinned", True)})
+
+
 def test_a_default_release_that_keeps_the_security_suite_away_is_reported(root: Root) -> None:
     install(root, Deb("tls", "1"))
     offer(root, main=[Deb("tls", "1")], security=[Deb("tls", "2")])

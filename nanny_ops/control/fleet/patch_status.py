@@ -20,12 +20,13 @@ from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet.end_of_life import EndOfLife
 from nanny_ops.control.fleet.left_alone import LeftAlone
 from nanny_ops.control.fleet.store import end_of_life_store, patch_status_store, proxmox_store, selection_store
-from nanny_ops.control.fleet.store.patch_status_store import Pending, Upkeep, host_key
+from nanny_ops.control.fleet.store.patch_status_store import PINNED, Pending, Upkeep, host_key
 from nanny_ops.protocol.exclusion import Exclusion
 from nanny_ops.protocol.kept_by import KeptBy
 from nanny_ops.protocol.logic import not_running
-from nanny_ops.protocol.patch_report import KERNEL_PINNED, System
+from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, KERNEL_PINNED, NOT_CHECKED, System
 from nanny_ops.protocol.text.clock import age_seconds, stamp_optional
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.views.image import ImageCounts
 from nanny_ops.protocol.views.updater import ApplicationStatus
 from nanny_ops.protocol.views.upkeep import UpkeepRow, UpkeepState
@@ -34,6 +35,8 @@ from nanny_ops.protocol.views.upkeep import UpkeepRow, UpkeepState
 STALE = timedelta(days=7)
 #: Maximum targets examined for one response.
 MAX_ROWS = 100_000
+#: Packages that a sentence names.
+NAMED = 10
 NONE_PENDING = Pending(0, 0, 0)
 AnyGuest = proxmox_store.Guest | selection_store.GuestSummary | selection_store.ListedGuest
 #: As released: programs may compare it.
@@ -148,6 +151,30 @@ class Assessment(NamedTuple):
         return str(self.kept.body.get("not_installed", "")) if self.waits.count else ""
 
     @property
+    def unchecked(self) -> list[str]:
+        """Return its software whose updates nothing checks."""
+        return [caution.subject for caution in self.kept.cautions if caution.code == NOT_CHECKED]
+
+    @property
+    def pinned(self) -> list[str]:
+        """Return the updates that its package manager holds or pins, and that do not count as pending."""
+        return list(self.kept.body.get(PINNED, ()))
+
+    @property
+    def automatic_updates(self) -> list[str]:
+        """Return the other programs that install updates on it."""
+        return sorted({caution.subject for caution in self.kept.cautions if caution.code == AUTOMATIC_UPDATES})
+
+    @property
+    def coverage(self) -> str:
+        """Return sentences on what lies outside its state; empty if nothing is known to."""
+        named = {
+            "Not checked for updates": self.unchecked,
+            "Held or pinned in the package manager": self.pinned,
+        }
+        return " ".join(f"{label}: {first_of(names, NAMED)}." for label, names in named.items() if names)
+
+    @property
     def pending(self) -> int | None:
         """Return the number of pending updates; None if the target was never scanned."""
         return self.waits.count if self.kept.looked_at is not None else None
@@ -233,6 +260,8 @@ def _of_guest(found: Assessment) -> dict[str, Any]:
     beside: dict[str, Any] = {} if found.images is None else {"images_pending": found.images.pending}
     if old := [item.name for item in found.applications if item.is_outdated]:
         beside["applications_pending"] = old
+    if found.unchecked:
+        beside["unchecked"] = found.unchecked
     if found.kept_by:
         beside["kept_by"] = found.kept_by
     if found.exclusion:
@@ -344,6 +373,7 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
     kept, is_host = found.kept, isinstance(target, Agent)
     system = found.system
     support = known.support(system)
+    images = found.images.describe() if found.images else ""
     return UpkeepRow(
         target="host" if isinstance(target, Agent) else kept.target,
         name=target.hostname if isinstance(target, Agent) else target.name,
@@ -353,9 +383,10 @@ def _row(found: Assessment, target: Agent | AnyGuest, known: _Lookup, clusters: 
         agent_id=target.id if is_host else None,
         cluster_name=clusters.get(target.cluster_pk or ""),
         state=found.state,
-        why=" ".join(
-            filter(None, (found.left, found.why, *found.not_running, found.images.describe() if found.images else ""))
-        ),
+        why=" ".join(filter(None, (found.left, found.why, *found.not_running, images, found.coverage))),
+        unchecked=found.unchecked,
+        pinned=found.pinned,
+        automatic_updates=found.automatic_updates,
         images=found.images,
         applications=found.applications,
         package_state=found.package_state,

@@ -15,7 +15,7 @@ from nanny_ops.control.fleet import left_alone, old_qemu
 from nanny_ops.control.fleet import readiness as fleet_readiness
 from nanny_ops.control.fleet.installed import CHECK_DUE
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store, proxmox_store
-from nanny_ops.control.fleet.store.patch_status_store import Upkeep, target_key
+from nanny_ops.control.fleet.store.patch_status_store import CAUTIONS, PINNED, Upkeep, target_key
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import guest_of
@@ -28,12 +28,13 @@ from nanny_ops.protocol.installed import InstalledPackage
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import (
+    AUTOMATIC_UPDATES,
     KERNEL_PINNED,
     LEFT_FOR_NODE,
     NEXT_BOOT,
+    NOT_CHECKED,
     REPLACEMENT_LEFT,
     REPOSITORY_MISSING,
-    Caution,
     PatchReport,
 )
 from nanny_ops.protocol.text.clock import stamp
@@ -46,8 +47,8 @@ STARTED_ANEW: dict[str, Any] = {"services": [], "reboot_required": False, "reboo
 UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGET_LOST, Outcome.BAD_OUTPUT)
 #: The maximum length of each list and text among them.
 MAX_ITEMS, MAX_TEXT = 100, 300
-#: The key of the warnings about pending updates, and the codes of those that are stored otherwise or not at all.
-CAUTIONS = "cautions"
+#: The codes of the warnings that still hold after a patch, and of those that are stored otherwise or not at all.
+_LASTING_CAUTIONS = (LEFT_FOR_NODE, REPLACEMENT_LEFT, AUTOMATIC_UPDATES, NOT_CHECKED)
 _OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
 
 
@@ -63,6 +64,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
         body[NEXT_BOOT] = "" if report.rolled_back else report.caution_text(NEXT_BOOT)[:1000]
     if report is not None and is_complete:
         body = _with_cautions(body, order, report)
+    body |= _pinned(report, is_complete=is_complete)
     is_named = bool(order.request_as(PatchSpec).script_id)
     body = left_alone.after_order(body, report, is_named=is_named, is_complete=is_complete)
     body = left_alone.with_restriction(body, report, order.vmid, order.reason, has_succeeded=order.outcome in GOOD)
@@ -91,15 +93,18 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     _emit_restart(tx, order, before, after, now)
 
 
-def cautions_of(status: Upkeep) -> list[Caution]:
-    """Return what the last check or patch of a target has warned of in the updates that are pending."""
-    return [Caution(**stored) for stored in status.body.get(CAUTIONS, ())]
+def _pinned(report: PatchReport | None, *, is_complete: bool) -> dict[str, list[str]]:
+    """Return the held and pinned updates that do not stay pending, as those do that may be security fixes."""
+    if report is None or not (is_complete or report.left):  # it may not have looked
+        return {}
+    names = [item.name for item in report.left if item.why in ("held", "pinned") and item.security is False]
+    return {PINNED: names[:MAX_ITEMS]}
 
 
 def _with_cautions(body: dict[str, Any], order: StoredOrder, report: PatchReport) -> dict[str, Any]:
     kept = [caution for caution in report.cautions if caution.code not in _OTHER_CAUTIONS]
     if order.spec.mode == "apply":  # what the others warned of has happened
-        kept = [caution for caution in kept if caution.code in (LEFT_FOR_NODE, REPLACEMENT_LEFT)]
+        kept = [caution for caution in kept if caution.code in _LASTING_CAUTIONS]
     if kept:
         return {**body, CAUTIONS: [asdict(caution) for caution in kept[:MAX_ITEMS]]}
     return {name: value for name, value in body.items() if name != CAUTIONS}

@@ -1,11 +1,17 @@
 """What a report says of the container images that its patches have not updated."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.reports import store as report_store
+from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.target_item import NAMED, place_of
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.views.upkeep import UpkeepRow
+
+#: As in ``ImageUpdate.why``: the patch has got the registry's answer, or there is nothing to ask.
+_SETTLED = ("", "current", "pinned", "built", "stopped")
 
 
 def left(item: ReportTarget, row: UpkeepRow, path: str) -> ReportItem:
@@ -14,8 +20,18 @@ def left(item: ReportTarget, row: UpkeepRow, path: str) -> ReportItem:
     return ReportItem(name=item.name, place=place_of(item), status=status, lines=[row.why], path=path)
 
 
-def unchecked(rows: Iterable[UpkeepRow | None]) -> Iterator[ReportItem]:
-    """Yield one item for the guests with images that no registry was asked about, lest they pass as up to date."""
-    if names := [row.name for row in rows if row and row.images and row.images.unchecked]:
-        name = f"The container images of {counted(len(names), 'guest')} are not checked for updates"
+def unchecked(tx: Tx, children: Sequence[Child], rows: Sequence[UpkeepRow]) -> Iterator[ReportItem]:
+    """Yield one item for the guests with images that no registry was asked about, lest they pass as up to date.
+
+    A patch that has pulled an image has asked, even if the control plane may not.
+    """
+    guests = {(row.target, row.name) for row in rows if row.images and row.images.unchecked}
+    orders = {child.id: guest for child in children if (guest := (child.target, child.guest or "")) in guests}
+    pulled = report_store.excerpts(tx, orders, "images")
+    for order_id, report in pulled.items():
+        if all(image.digest or image.why in _SETTLED for image in report.images):
+            guests.discard(orders[order_id])
+    if names := sorted(name for _, name in guests):
+        part = "Some" if any(orders[order_id] in guests for order_id in pulled) else "The"
+        name = f"{part} container images of {counted(len(names), 'guest')} are not checked for updates"
         yield ReportItem(name=name, lines=[first_of(names, NAMED)], advice="'nanny-ops image enable' switches that on.")

@@ -17,6 +17,7 @@ from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.reports import (
     applications,
     arrears,
+    coverage,
     gains,
     held_back,
     images,
@@ -94,6 +95,7 @@ class _Parts:
     #: The open ones, by kind.
     findings: list[list[Finding]]
     unknown: list[ReportItem]
+    coverage: list[ReportItem]
     outlook: list[ReportItem]
 
 
@@ -175,6 +177,7 @@ def _gather(
     findings = [finding for finding in findings if not _is_outdated(finding, backed_up)]
     asked = {child.id for child in children if child.runs_updaters and child.mode == "apply"}
     without_updaters = [item for item in targets if item.order_id not in asked]  # the others have said it
+    rows = [row for item in targets if (row := status.get((item.target, item.name)))]
     return _Parts(
         entries=entries,
         stops=held_back.with_outlook(
@@ -192,9 +195,10 @@ def _gather(
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
             *observed.weak_symptoms(tx, subject.team_id),
             *observed.unread(tx, subject.team_id),
-            *images.unchecked(status.get((item.target, item.name)) for item in targets),
+            *images.unchecked(tx, children, rows),
             *applications.left(status.get((item.target, item.name)) for item in without_updaters),
         ],
+        coverage=list(coverage.items(tx, subject, children, rows)),
         outlook=list(_outlook(subject, _zone(tx, subject))),
     )
 
@@ -223,6 +227,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
         *(replace(item, name=f"{item.name}: {item.lines[0]}", lines=[]) for item in parts.outside),
         *report_summary.findings(parts.findings),
         *(replace(item, lines=[]) for item in parts.unknown),
+        *parts.coverage,
         *parts.outlook,
     ]
     sections = {
@@ -264,6 +269,7 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         "Still pending": [*parts.not_running, *parts.outside, *pending, *still_open],
         "Findings": [_finding(found) for found in parts.findings],
         "Not known": parts.unknown,
+        "Not covered": parts.coverage,
         "What comes next": parts.outlook,
     }
     return [

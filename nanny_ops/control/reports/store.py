@@ -19,6 +19,7 @@ from nanny_ops.control.patching.store import caveat_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules.store.schedule_run_store import Run
 from nanny_ops.protocol.operation import OPEN
+from nanny_ops.protocol.patch_report import PatchReport, restored
 
 _SCOPE = func.coalesce(agents.c.cluster_pk, agents.c.id)
 _GUEST = select(guests.c.name).where(guests.c.id == guest_orders.GUEST_ID)
@@ -168,6 +169,17 @@ def details(tx: Tx, order_ids: Collection[str]) -> dict[str, dict[str, Any]]:
         row.operation_id: row.body
         for chunk in chunks(sorted(order_ids))
         for row in tx.connection.execute(query.where(patch_reports.c.operation_id.in_(chunk)))
+    }
+
+
+def excerpts(tx: Tx, order_ids: Collection[str], name: str) -> dict[str, PatchReport]:
+    """Return reports of patches with only one of their lists, and none in which that is empty."""
+    query = select(patch_reports.c.operation_id, patch_reports.c.body[name])
+    return {
+        order_id: restored({name: listed})
+        for chunk in chunks(sorted(order_ids))
+        for order_id, listed in tx.connection.execute(query.where(patch_reports.c.operation_id.in_(chunk)))
+        if listed
     }
 
 

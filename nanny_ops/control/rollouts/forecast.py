@@ -21,7 +21,6 @@ from nanny_ops.control.patching import (
     hold,
     image,
     served_storages,
-    status_update,
     updater,
 )
 from nanny_ops.control.patching.failure import condition, held_versions, withholding
@@ -38,7 +37,7 @@ from nanny_ops.protocol.agents.feature import DRY_RUN_PROBES, IMAGES, RESTART_SE
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.package_name import namesakes
 from nanny_ops.protocol.patch_order import PatchOptions
-from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, NEXT_BOOT, NOT_SAVED
+from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, LEFT_FOR_NODE, NEXT_BOOT, NOT_CHECKED, NOT_SAVED
 from nanny_ops.protocol.rollout import PlannedApplication, PlannedImage, PlannedPackage, PlannedTarget, RolloutTerms
 from nanny_ops.protocol.text.clock import stamp_optional
 
@@ -341,9 +340,10 @@ def _cautions(known: patch_status_store.Upkeep, packages: Sequence[PlannedPackag
     names = {bare_name(item.name) for item in packages}
     return [
         caution.text
-        for caution in status_update.cautions_of(known)
+        for caution in known.cautions
         if caution.code != NOT_SAVED or policy.saves_packages
-        if caution.code == LEFT_FOR_NODE or (bare_name(caution.package) in names if caution.package else names)
+        if caution.code in (LEFT_FOR_NODE, AUTOMATIC_UPDATES, NOT_CHECKED)
+        or (bare_name(caution.package) in names if caution.package else names)
     ]
 
 

@@ -56,6 +56,12 @@ class UpkeepRow:
     kept_by: KeptBy = ""
     #: The applications of a guest that have an updater. One with a newer version makes ``state`` pending.
     applications: list[ApplicationStatus] = field(default_factory=list)
+    #: Software that it has and of which ``state`` says nothing: ``Podman's images`` or ``snaps``.
+    unchecked: list[str] = field(default_factory=list)
+    #: Up to 100 updates without a security fix that its package manager holds or pins; they are not ``pending``.
+    pinned: list[str] = field(default_factory=list)
+    #: Other programs that install updates on it, such as ``unattended-upgrades``.
+    automatic_updates: list[str] = field(default_factory=list)
     #: Whether its patches have left it working, of which its updates say nothing; absent before 0.7.0.
     condition: Condition | None = None
     #: Null unless it needs attention, or a failure still keeps an update from it.

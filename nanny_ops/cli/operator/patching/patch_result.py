@@ -8,7 +8,14 @@ from nanny_ops.cli.terminal.table import print_lines, shortened, show
 from nanny_ops.protocol.logic.waiting_updates import needing_removal, removal_command
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import LEFT_FOR_NODE, REPLACEMENT_LEFT, REPOSITORY_MISSING, PatchReport
+from nanny_ops.protocol.patch_report import (
+    AUTOMATIC_UPDATES,
+    LEFT_FOR_NODE,
+    NOT_CHECKED,
+    REPLACEMENT_LEFT,
+    REPOSITORY_MISSING,
+    PatchReport,
+)
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
 from nanny_ops.protocol.updater import UNKNOWN_KIND, Updater, is_same_version
 from nanny_ops.protocol.verdict import DOWN, TargetVerdict
@@ -114,13 +121,15 @@ def _done(order: PatchOperation) -> str:
 
 
 def _has_held_update(report: PatchReport) -> bool:
-    has_package = any(package.why == "exception" for package in report.left)
+    has_package = any(package.why in ("exception", "held", "pinned") for package in report.left)
     return has_package or any(image.why == "suspect" for image in report.images)
 
 
 def _has_more_than_packages(order: PatchOperation) -> bool:
     """Return whether the guest may have updates of images or applications that this order has not installed."""
     report = order.report or PatchReport()
+    if report.cautions_of(NOT_CHECKED):
+        return True
     current = {item.name for item in report.updater_results if item.why in ("current", "only_packages")}
     return _has_untried_images(order) or any(item.name not in current for item in report.updaters or ())
 
@@ -227,7 +236,8 @@ def _cautions(order: PatchOperation, said: Sequence[str]) -> list[str]:
     """Return the warnings of the script that no line has yet; a patch that has failed may not have got that far."""
     if order.report is None or order.outcome not in {*GOOD, Outcome.PARTIAL}:
         return []
-    return [caution.text for caution in order.report.cautions if not any(caution.text in line for line in said)]
+    texts = [one.text for one in order.report.cautions if one.code != AUTOMATIC_UPDATES or order.mode != "apply"]
+    return [text for text in texts if not any(text in line for line in said)]
 
 
 def _show_pending(order: PatchOperation) -> None:

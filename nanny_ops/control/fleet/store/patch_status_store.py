@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.protocol.patch_report import REPOSITORY_MISSING
+from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, Caution
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.views.updater import ApplicationStatus
 
@@ -23,6 +23,8 @@ INCONCLUSIVE = (
     "partial", "quarantined", "script_failed", "timed_out", "bad_output", "disk_full", "rollback_failed",
     REPOSITORY_MISSING,
 )  # fmt: skip
+#: Keys of a body: the script's warnings that still hold, and the packages of ``UpkeepRow.pinned``.
+CAUTIONS, PINNED = "cautions", "pinned"
 #: Built once, since each result uses them.
 _OF_TARGET = (upkeep.c.scope == bindparam("scope")) & (upkeep.c.target == bindparam("target"))
 _FIND, _DELETE, _ADD = select(upkeep).where(_OF_TARGET), delete(upkeep).where(_OF_TARGET), insert(upkeep)
@@ -59,6 +61,11 @@ class Upkeep:
     def application_statuses(self) -> list[ApplicationStatus]:
         """Return the version of each application, and whether there is a newer one."""
         return [ApplicationStatus(**item["status"]) for item in self.applications or ()]
+
+    @property
+    def cautions(self) -> list[Caution]:
+        """Return what its last check or patch has warned of, as far as that still holds."""
+        return [Caution(**stored) for stored in self.body.get(CAUTIONS, ())]
 
     @property
     def is_inconclusive(self) -> bool:

@@ -113,6 +113,13 @@ def test_the_list_says_why_a_patch_leaves_an_image(site: Site) -> None:
     assert row["why"] in words("nanny-ops image list")
 
 
+def test_a_report_does_not_call_images_unchecked_that_its_patch_has_pulled(site: Site) -> None:
+    policy = {"mode": "apply", "update_images": True, "protect": "prefer-snapshot"}
+    said = run(f"nanny-ops report {roll_out(site, policy)}")
+    assert "New images" in said
+    assert "are not checked" not in said
+
+
 def test_updates_and_the_report_name_the_images_that_are_pending_and_new(site: Site) -> None:
     assert "images of 1 guest are not checked" in run(f"nanny-ops report {roll_out(site, {'mode': 'apply'})}")
     site.ask()
