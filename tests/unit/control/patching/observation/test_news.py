@@ -180,3 +180,18 @@ def test_an_accepted_regression_stays_accepted_and_another_one_is_told(sim: Obse
     sim.sees("shop", found, sim.symptom("shop", "libssl", key="port 443"))
     assert sim.shop.condition.state == "regressed"
     assert len(sim.mails()) == 2
+
+
+@pytest.mark.parametrize("traits", [{}, {"signal": "error_line"}], ids=["regression", "suspicion"])
+def test_a_guest_with_a_symptom_since_its_tries_is_not_said_to_run_as_before(
+    sim: ObservedFleet, traits: dict[str, str]
+) -> None:
+    sim.publish("tool")
+    sim.publish("libssl", breaks=("shop",))
+    sim.schedule(searches=True)
+    sim.check()
+    sim.run(6 * 3600)
+    assert "It runs as before. It got" in sim.morning_report()
+    sim.sees("shop", sim.symptom("shop", "tool", **traits))
+    assert sim.shop.needs_attention
+    assert "runs as before" not in sim.morning_report()
