@@ -17,7 +17,7 @@ automatic_updates() { # program, how to end it
     caution automatic_updates "$1" '' "Updates are also installed by $1, without a snapshot or a health check, and in spite of your holds. To end that, $2"
 }
 ended_by() { # program, command
-    automatic_updates "$1" "run there as root: $2"
+    automatic_updates "$1" "run '$2' there as root."
 }
 is_running() { # timer or service, name
     case "
@@ -42,7 +42,7 @@ report_unattended_upgrades() (
     if timer_fires apt-daily-upgrade; then
         ended_by unattended-upgrades 'systemctl disable --now apt-daily-upgrade.timer'
     elif [ ! -d "$root/run/systemd/system" ] && [ -x "$root/etc/cron.daily/apt-compat" ] && cron_runs; then
-        ended_by unattended-upgrades "echo 'APT::Periodic::Unattended-Upgrade \"0\";' >>/etc/apt/apt.conf"
+        automatic_updates unattended-upgrades "add the line 'APT::Periodic::Unattended-Upgrade \"0\";' to /etc/apt/apt.conf."
     fi
 )
 
@@ -121,11 +121,12 @@ user_files_have() { # extended regular expression, files or folders
 }
 report_podman() (
     [ -x "$root/usr/bin/podman" ] || [ -x "$root/usr/local/bin/podman" ] || exit 0
-    # Debian enables the timer with the package, but it updates only the containers whose units ask for that.
+    # Debian enables the timer, and a run at each boot; both update only the containers whose units ask for that.
     asks='^AutoUpdate=(registry|local)|^[^#]*io\.containers\.autoupdate[=: "]+(registry|image|local)'
     timer=podman-auto-update.timer
-    if timer_fires podman-auto-update && user_files_have "$asks" "$root/etc/containers/systemd" "$root/etc/systemd/system"; then
-        ended_by 'podman auto-update' "systemctl disable --now $timer"
+    at_boot=$root/etc/systemd/system/default.target.wants/podman-auto-update.service
+    if { timer_fires podman-auto-update || [ -L "$at_boot" ]; } && user_files_have "$asks" "$root/etc/containers/systemd" "$root/etc/systemd/system"; then
+        ended_by 'podman auto-update' "systemctl disable --now $timer podman-auto-update.service"
     fi
     moved=$(sed -n 's/^ *graphroot *= *"\(.*\)".*/\1/p' "$root/etc/containers/storage.conf" 2>/dev/null)
     set -- "$root${moved:-/var/lib/containers/storage}"/*-images/images.json
