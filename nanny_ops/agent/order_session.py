@@ -105,7 +105,8 @@ class OrderSession:
             sent_at = self._now()
             answer = await self._request("running")
             self._keep_lease(answer)
-            self._amend(answer.exclude)
+            self._amend("exclude", answer.exclude)
+            self._amend("pins", answer.pins)
             self.order = replace(self.order, before_patch=answer.before_patch)
             expired = self._seconds and (self._now() - sent_at).total_seconds() >= self._seconds
             if not expired and not self.cancelled.is_set():
@@ -200,13 +201,13 @@ class OrderSession:
             self._spool.claim(self.order.id, self.order.claim, answer.lease)
             self.order = replace(self.order, lease=answer.lease)
 
-    def _amend(self, exclude: list[str] | None) -> None:
-        """Adopt the response's exclusions: package exceptions may have changed since the order was placed."""
-        if exclude is not None and exclude != self.order.record.get("exclude", []):
-            record = {**self.order.record, "exclude": exclude}
+    def _amend(self, name: str, values: list[str] | None) -> None:
+        """Adopt the response's exclusions or pins: the holds may have changed since the order was placed."""
+        if values is not None and values != self.order.record.get(name, []):
+            record = {**self.order.record, name: values}
             self._spool.amend(self.order.id, record)
             self.order = replace(self.order, record=record)
-            log.info("event=order_amended operation=%s exclude=%s", self.order.id, ",".join(exclude))
+            log.info("event=order_amended operation=%s %s=%s", self.order.id, name, ",".join(values))
 
     async def _request(self, state: Literal["delivered", "running"]) -> AckAnswer:
         begins = state == "running"

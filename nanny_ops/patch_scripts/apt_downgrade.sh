@@ -50,41 +50,11 @@ install_way_back() { # the exit code of apt-get is in "code"
     while IFS="$tab" read -r name _; do finish_repacked "$name"; done <"$work/way-back"
 }
 
-# ---- The target's own updates ----------------------------------------------------------------------------------------
+# ---- --downgrade -----------------------------------------------------------------------------------------------------
 
-# unattended-upgrades or a job of cron would install the update again within a day, so its version is pinned away from
-# them. Unlike a hold, that lets a newer version in. This script does not see these pins: see write_configuration.
-pinned_downgrades() {
-    awk '$1 == "Package:" { name = $2 } $1 == "Pin:" { print name, $3 }' "$preference_parts/$downgrade_pins" 2>/dev/null
-}
-write_downgrade_pins() { # name and version on each line of stdin
-    sort -u | awk '{ print "Explanation: nanny-ops has taken this update back, and removes the pin after the next one."
-        printf "Package: %s\nPin: version %s\nPin-Priority: -1\n\n", $1, $2 }' >"$work/pins"
-    set -- "$preference_parts/$downgrade_pins"
-    [ -s "$work/pins" ] || { rm -f "$1"; return; }
-    cmp -s "$work/pins" "$1" || { mkdir -p "$preference_parts" && cp "$work/pins" "$1~" && mv "$1~" "$1"; } ||
-        note warning text "$1 could not be written, so unattended-upgrades may install the update again."
-}
-pin_downgrades() {
-    {
-        pinned_downgrades
-        while IFS='=' read -r name from to _; do
-            if [ -n "$to" ] && "$dpkg" --compare-versions "$to" lt "$from"; then echo "$name $from"; fi
-        done <"$work/requested"
-    } | write_downgrade_pins
-}
-drop_outdated_pins() {
-    ! $dry_run && [ -f "$preference_parts/$downgrade_pins" ] || return 0
-    pinned_downgrades | while read -r name version; do
-        if "$dpkg" --compare-versions "$(installed_version "$name")" lt-nl "$version"; then echo "$name $version"; fi
-    done | write_downgrade_pins
-}
 installed_version() { # package
     installed "$work/known" | awk -F '\t' -v name="$1" '$1 == name { print $2 }'
 }
-
-# ---- --downgrade -----------------------------------------------------------------------------------------------------
-
 check_downgrade_option() {
     set -- '[0-9][A-Za-z0-9.+:~-]*'
     wrong=$(printf '%s\n' "${downgrades#,}" | tr ',' '\n' |

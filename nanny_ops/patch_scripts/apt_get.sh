@@ -27,7 +27,7 @@ own_pins() {
     ' "$work/tested" "$work/withheld" "$work/versions"
 }
 
-# This file keeps a version that was taken back from the target's own updates. For a patch the control plane holds that
+# The file of apt_pins.sh keeps a harmful version from the target's own updates. For a patch the control plane holds that
 # version, and an administrator may release it there; so apt gets a folder with all other preferences. Ansible's role
 # has no control plane, and sets NANNY_KEEP_DOWNGRADES; a variable does no harm to an administrator's own script.
 downgrade_pins=00-nanny-ops-downgrades

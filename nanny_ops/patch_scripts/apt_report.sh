@@ -152,7 +152,7 @@ report_state() { # true if services may be restarted
     report_restarts
     report_next_boot "$work/plan"
     $dry_run || report_old_kernels
-    drop_outdated_pins
+    report_pins
     report_saved
     report_inventory apt "$native"
 }

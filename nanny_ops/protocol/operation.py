@@ -332,6 +332,8 @@ class AckAnswer:
     lease: int = 0
     lease_seconds: int = 0
     exclude: list[str] | None = None
+    #: Likewise replaces its pins.
+    pins: list[str] | None = None
     #: The last decision on a release upgrade that has waited for a repair.
     repair_decision: RepairDecision | None = None
     #: For a check that may start: what it needs of the patch that it verifies.

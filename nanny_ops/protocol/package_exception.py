@@ -80,6 +80,17 @@ class PackageException:
     retry_at: str | None = None
     #: The command that ends it; empty once it has ended.
     release_command: str = ""
+    #: Whether the nodes have seen a pin of this version on each of its targets, so that their own apt leaves it too.
+    pinned: bool = False
+    #: For people, if only some have that pin: the others.
+    unpinned_on: str = ""
+
+    @property
+    def binds(self) -> str:
+        """Return what obeys it."""
+        if self.unpinned_on:
+            return f"apt too, but only nanny-ops on {self.unpinned_on}"
+        return "apt too" if self.pinned else "only nanny-ops"
 
     @property
     def label(self) -> str:

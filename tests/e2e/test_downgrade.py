@@ -1,5 +1,6 @@
 """Updates are taken back through the real command line, control plane and agent."""
 
+import json
 import os
 import subprocess
 import sys
@@ -15,6 +16,7 @@ from benchmarks._downgrades.guest import DEADLINE, Guest, downgrade_image
 from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.lab import Lab
 from nanny_ops.lab.pve.state.access import Grant
+from nanny_ops.protocol.pins import PIN_FILE
 from tests.e2e.site import Site
 from tests.support.containers import need_real_containers
 from tests.support.waiting import until
@@ -49,6 +51,14 @@ echo "$server" | build shop 2 libtill-perl usr/bin/shop
 echo 'sub till { 500 } 1' | build libtill-perl 2 perl-base usr/share/perl5/Till.pm
 publish
 """
+#: Offers a further revision of the shop beside the earlier ones; its server begins with the given code.
+RELEASE = r"""
+sed -i "s/^Version: .*/Version: 1.0-$1/" /srv/shop/DEBIAN/control
+sed "1a $2" /usr/bin/shop >/srv/shop/usr/bin/shop
+printf '%s\n' '#!/bin/sh' 'systemctl restart shop || :' | install /dev/stdin /srv/shop/DEBIAN/postinst
+dpkg-deb --build /srv/shop "$REPOSITORY/shop-$1.deb"
+publish
+"""
 
 
 @pytest.fixture
@@ -79,13 +89,13 @@ def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Site]:
             made.close()
 
 
-def succeed(site: Site, line: str) -> str:
-    """Run ``nanny-ops``, which must succeed, and return its output."""
+def succeed(site: Site, line: str, exit_codes: tuple[int, ...] = (0,)) -> str:
+    """Run ``nanny-ops``, which must end with one of these codes, and return its output."""
     token = site.operator.headers["Authorization"].removeprefix("Bearer ")
     environ = {"PATH": os.environ["PATH"], "NANNY_URL": site.server.url, "NANNY_TOKEN": token}
     argv = [PROGRAM, *line.split()]
     done = subprocess.run(argv, input="", env=environ, capture_output=True, text=True, timeout=DEADLINE)
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.returncode in exit_codes, done.stdout + done.stderr
     return done.stdout + done.stderr
 
 
@@ -146,6 +156,49 @@ def test_orders_straight_after_a_migration_are_done_on_the_new_node(site: Site) 
 
     site.lab.migrate(vmid, second.node.name)
     assert f"on {second.node.name}: 1 update pending" in succeed(site, f"patch {vmid} --dry-run")
+
+
+def test_two_weeks_beside_unattended_upgrades(site: Site) -> None:
+    vmid = site.post.vmid
+    guest = Guest(site.container(vmid))
+    pin_file = guest.container.rootfs / PIN_FILE.lstrip("/")
+
+    def after_own_updates() -> str:
+        guest.sh("apt-get update; unattended-upgrade")
+        return guest.sh("dpkg-query -W -f '${Version}' shop")
+
+    def pinned_holds() -> list[tuple[str, bool]]:
+        holds = json.loads(succeed(site, "hold list --json --suspects"))
+        return [(hold["version"], hold["pinned"]) for hold in holds]
+
+    # The first week. The indexes in the snapshot know neither update, and no patch follows the rollback.
+    guest.sh(f"{SHOP}rm $REPOSITORY/libtill-perl.deb")
+    guest.sh(RELEASE, "3", "die;")
+    assert "rolled back" in succeed(site, f"patch {vmid} --yes", exit_codes=(1,))
+    assert after_own_updates() == "1.0-1", "neither the harmful revision nor the one between"
+    assert "1 update pending" in succeed(site, f"patch {vmid} --dry-run")
+    assert pinned_holds() == [("1.0-3", True)]
+
+    pin_file.unlink()
+    succeed(site, f"patch {vmid} --dry-run")
+    assert (pin_file.exists(), pinned_holds()) == (False, [("1.0-3", False)])
+    assert "only nanny-ops" in succeed(site, "hold list")
+
+    # The second week: a patch with nothing to install brings the pin back, and then the correction appears.
+    succeed(site, f"patch {vmid} --yes")
+    assert after_own_updates() == "1.0-1"
+    guest.sh(RELEASE, "4", "1;")
+    assert after_own_updates() == "1.0-4"
+    succeed(site, f"patch {vmid} --yes")
+    assert (pin_file.exists(), pinned_holds()) == (False, [])
+
+    # An admin's rollback pins too.
+    guest.sh(RELEASE, "5", "1;")
+    succeed(site, f"patch {vmid} --yes")
+    snapshot = max(json.loads(succeed(site, "snapshot list --json")), key=lambda row: row["made_at"])
+    succeed(site, f"snapshot rollback {snapshot['name']} --yes")
+    guest.sh("await_boot")
+    assert after_own_updates() == "1.0-4"
 
 
 def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site: Site) -> None:

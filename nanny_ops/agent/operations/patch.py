@@ -16,7 +16,15 @@ from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import OFFLINE_SINCE, Finding, Order, Refused, convert_record
 from nanny_ops.agent.script import Script, Scripts, allowed
 from nanny_ops.errors import Rejected
-from nanny_ops.machine.interface.plan import FROM_ORDER, CarriedBaseline, HookScript, Plan, RegressionPlan, for_dry_run
+from nanny_ops.machine.interface.plan import (
+    FROM_ORDER,
+    CarriedBaseline,
+    HookScript,
+    PinPlan,
+    Plan,
+    RegressionPlan,
+    for_dry_run,
+)
 from nanny_ops.machine.interface.verbs import Job, ScriptJob
 from nanny_ops.machine.trust import carried_baseline, client_check, regression_check
 from nanny_ops.machine.trust.policy import HOST
@@ -120,6 +128,7 @@ class Patch(JobOperation[PatchRecord]):
             tries_health_check=record.tries_health_check and record.mode == "dry-run",
             reads_connections=record.reads_connections,
             client=record.client,
+            pins=_pins(record),
         )
         job = regression_check.bounded(replace(job, regression_check=_regression_plan(record, None)), self._policy)
         return allowed(client_check.bounded(job, self._policy, self._now()), self._policy)
@@ -129,7 +138,7 @@ class Patch(JobOperation[PatchRecord]):
         assert isinstance(job, ScriptJob)  # noqa: S101  as prepared
         record = _record_of(order)
         plan = _with_baseline(job.plan, order.before_patch)
-        job = replace(job, argv=_argv(record), images=_images(record), plan=plan)
+        job = replace(job, argv=_argv(record), images=_images(record), plan=plan, pins=_pins(record))
         job = replace(job, updaters=_updaters(record, self.target(order)))
         job = replace(job, regression_check=_regression_plan(record, order.before_patch))
         job = regression_check.bounded(job, self._policy)
@@ -249,6 +258,10 @@ def _argv(record: PatchRecord) -> list[str]:
     if any("\0" in argument for argument in argv):
         raise Refused(Outcome.REFUSED, "The script's arguments contain a NUL character.")
     return argv
+
+
+def _pins(record: PatchRecord) -> PinPlan | None:
+    return None if record.pins is None else PinPlan(held=record.pins)
 
 
 def _images(record: PatchRecord) -> ImagePlan | None:

@@ -65,7 +65,7 @@ from nanny_ops.errors import Conflict, NoScriptForTarget, ValidationFailed
 from nanny_ops.patch_scripts.distribution import named, script_for
 from nanny_ops.patch_scripts.shipped import identifier
 from nanny_ops.protocol import patch_report, rehearsal
-from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, RELEASE_UPGRADE, RESTART_SERVICES
+from nanny_ops.protocol.agents.feature import CLIENT_CHECK, INVENTORY, PINS, RELEASE_UPGRADE, RESTART_SERVICES
 from nanny_ops.protocol.agents.realtime import PATCH_OPERATIONS
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.operation import ENDED, AckAnswer, Outcome, Renew, Status
@@ -169,6 +169,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             served_storages=spec.served_storages,
             known_inventory=spec.known_inventory,
             fixes=spec.fixes,
+            pins=spec.pins_on_node,
             restart_also=spec.restart_also,
             clone_only=spec.clone_only,
             limit=spec.limit,
@@ -281,9 +282,11 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         return repair_wait.of(order) is not None
 
     def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
-        """Add the packages that are excluded now, and the decision on a wait for a repair."""
+        """Add the packages that are excluded and pinned now, and the decision on a wait for a repair."""
         spec = order.request_as(PatchSpec)
-        return replace(answer, exclude=spec.excluded_on_node, repair_decision=spec.repair_decision)
+        return replace(
+            answer, exclude=spec.excluded_on_node, pins=spec.pins_on_node, repair_decision=spec.repair_decision
+        )
 
     def on_start_answer(self, tx: Tx, order: StoredOrder, answer: AckAnswer, now: datetime) -> AckAnswer:
         """Give a later check the state before its patch."""
@@ -508,6 +511,8 @@ def _for_script(tx: Tx, spec: PatchSpec, agent: Agent, script: Script, place: tu
         spec = replace(spec, restart_services=False, restart_except=[])
     if not script_support.obstacle(agent, script, INVENTORY):
         spec = replace(spec, known_inventory=fleet_installed.known_digest(patch_status_store.find(tx, *place)))
+    if spec.mode == "apply" and not script_support.obstacle(agent, script, PINS):
+        spec = replace(spec, pins=[])
     if not script_support.obstacle(agent, script, script_support.FIXES):
         spec = replace(spec, fixes=cve.security_fixes(tx, place))
     return spec

@@ -52,6 +52,8 @@ class PatchSpec(PatchOptions):
     #: Packages that it leaves, since their pending versions have broken a target; and those that it was to try anyway.
     held_back: list[Hold] = field(default_factory=list)
     include_held: list[str] = field(default_factory=list)
+    #: As in ``PatchRecord``; None where its agent or its script knows no pins.
+    pins: list[str] | None = None
     #: The id of the version that came with its agent, where only that may run; the control plane may not have it.
     node_script: str = ""
     #: The script that its request has named; empty if it runs the usual one, and in orders before 0.5.0.
@@ -143,6 +145,11 @@ class PatchSpec(PatchOptions):
         if self.update_images:
             names += filter(is_image, others)
         return names
+
+    @property
+    def pins_on_node(self) -> list[str] | None:
+        """Return the pins that its agent gets; a rollout makes dry runs of the drafts of patches."""
+        return self.pins if self.mode == "apply" and self.release_upgrade is None else None
 
     def shown(self) -> dict[str, Any]:
         """Return the fields that both its agent and the API get."""

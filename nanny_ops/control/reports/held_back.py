@@ -7,7 +7,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.guests import naming
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, story
+from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
 from nanny_ops.control.patching.failure.suspects import Suspects
@@ -45,11 +45,18 @@ class Spared:
     charge: str
     names: list[str]
     is_security_fix: bool
+    #: The targets among them whose own updates may still install it.
+    unpinned: list[str] = field(default_factory=list)
 
     def item(self) -> ReportItem:
         """Return its item in the full report."""
-        line = f"It {self.charge}, so it is not installed on {join_names(self.names)}."
+        line = f"It {self.charge}, so it is not installed on {join_names(self.names)}.{_caveat([self])}"
         return ReportItem(name=" ".join(self.version), status="held back", tone="warn", lines=[line, UNTIL_NEWER])
+
+
+def _caveat(spared: Iterable[Spared]) -> str:
+    names = sorted({name for one in spared for name in one.unpinned})
+    return f" On {join_names(names)} the hold binds only nanny-ops." if names else ""
 
 
 def in_brief(spared: Iterable[Spared]) -> Iterator[ReportItem]:
@@ -63,7 +70,7 @@ def in_brief(spared: Iterable[Spared]) -> Iterator[ReportItem]:
             versions += f", with {counted(fixes, 'security fix')}," if group[1:] else ", a security fix,"
         verb, pronoun = ("are", "Each") if group[1:] else ("is", "It")
         name = f"{versions} {verb} held back on {join_names(names)}"
-        yield ReportItem(name=name, lines=[f"{pronoun} {charge}."], path=HOLDS)
+        yield ReportItem(name=name, lines=[f"{pronoun} {charge}.{_caveat(group)}"], path=HOLDS)
 
 
 @dataclass
@@ -119,7 +126,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     stories = story.of_team(tx, subject.team_id)
     found = HeldItems(of_targets=_stopped_and_broken(tx, subject, stories))
     found.damaged.update(found.of_targets)
-    spared: dict[tuple[Version, str], list[str]] = {}
+    spared: dict[tuple[Version, str], list[Target]] = {}
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
@@ -136,7 +143,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
         named = (own.is_open and naming.in_command(tx, subject.team_id, *target.place)) or naming.of_host(target.name)
-        items = _of_target(target, named, own, today.story, of_own, is_left_out=request.continues)
+        items = _of_target(tx, target, named, own, today.story, of_own, is_left_out=request.continues)
         found.of_targets.update((key, item) for item in items)
         if condition.needs_repair_check(own):
             found.damaged.add(key)
@@ -148,9 +155,14 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
-            spared.setdefault((version, suspects.charge(target.place, version)), []).append(target.name)
-    found.spared = [Spared(one, charge, names, one in fixes) for (one, charge), names in sorted(spared.items())]
+            spared.setdefault((version, suspects.charge(target.place, version)), []).append(target)
+    found.spared = [_spared(tx, one, charge, some, fixes) for (one, charge), some in sorted(spared.items())]
     return found
+
+
+def _spared(tx: Tx, version: Version, charge: str, targets: list[Target], fixes: set[Version]) -> Spared:
+    unpinned = [target.name for target in targets if pinning.caveat(tx, [target.place], [version])]
+    return Spared(version, charge, [target.name for target in targets], version in fixes, unpinned)
 
 
 def _left_once(tx: Tx, suspects: Suspects, target: Target) -> set[Version]:
@@ -196,6 +208,7 @@ def _stopped_and_broken(
 
 
 def _of_target(
+    tx: Tx,
     target: Target,
     named: str,
     own: FailureHistory,
@@ -220,7 +233,9 @@ def _of_target(
         else:
             yield _of_story(target.name, words, told)
     elif held:
-        yield _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
+        item = _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
+        caveat = pinning.caveat(tx, [target.place], [(one.name, one.version) for one in held])
+        yield replace(item, lines=[*item.lines, caveat]) if caveat else item
 
 
 def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str, where: tuple[str, str]) -> ReportItem:

@@ -7,7 +7,7 @@ the control plane do this: who names a storage may want the backup for its own s
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import image, updater
-from nanny_ops.control.patching.failure import condition, failure_history
+from nanny_ops.control.patching.failure import condition, failure_history, pinning
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store.rollout_store import Target
@@ -30,4 +30,6 @@ def applies(run: Run, target: Target, child: StoredOrder) -> bool:
     if condition.needs_repair_check(failure_history.of(status)):
         return False  # its check has to bring probes
     spec = child.request_as(PatchSpec)
+    if pinning.are_due(status, spec):  # no dry run writes them
+        return False
     return bool(spec.backup_storage) and not spec.expects_snapshot

@@ -164,6 +164,7 @@ def _applies_to(tx: Tx, row: HeldPackage) -> str:
 
 def _of_suspect(suspect: HeldSuspect) -> PackageException:
     targets = list(suspect.targets.values())
+    unpinned = sorted(target.name for target in targets if target.place not in suspect.pinned)
     scope: HoldScope = "fleet"
     if len(targets) == 1:
         scope = "guest" if targets[0].guest else "host"
@@ -187,6 +188,8 @@ def _of_suspect(suspect: HeldSuspect) -> PackageException:
         on_trial=not any(item.keeps((suspect.package, suspect.version)) for item in suspect.broken),
         retry_at=stamp(min(suspect.retries)) if suspect.retries else None,
         release_command=_command(suspect.id),
+        pinned=bool(targets) and not unpinned,
+        unpinned_on=join_names(unpinned) if 0 < len(unpinned) < len(targets) else "",
     )
 
 

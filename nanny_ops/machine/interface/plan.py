@@ -65,6 +65,14 @@ class RegressionPlan:
 
 
 @dataclass(frozen=True, kw_only=True)
+class PinPlan:
+    """The held versions of an order, as ``name=version``, and whether the policy lets the target get new pins."""
+
+    held: list[str] = field(default_factory=list)
+    may_add: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
 class Plan:
     """The extra steps of a job; by default there are none."""
 

@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any, ClassVar, Literal
 
 from nanny_ops.machine.interface.plan import KeySignature as KeySignature
-from nanny_ops.machine.interface.plan import Plan, RegressionPlan
+from nanny_ops.machine.interface.plan import PinPlan, Plan, RegressionPlan
 from nanny_ops.protocol.agents.policy import JobToken, PolicyReport
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.dependency import ClientCheck
@@ -264,6 +264,8 @@ class ScriptJob:
     client: ClientCheck | None = None
     #: Of a dry run: the comparison of its target with the days before its recent patches.
     regression_check: RegressionPlan | None = None
+    #: Of a patch: what the target's own apt is to leave out afterwards; None leaves its pins alone.
+    pins: PinPlan | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

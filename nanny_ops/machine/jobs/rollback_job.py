@@ -28,6 +28,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.procedure.guest_rollback import LOCKED_MEANWHILE, GuestRollback, PoolShort, may_pass
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.outside_state import guard
+from nanny_ops.machine.procedure.pins import after_rollback as pins
 from nanny_ops.machine.procedure.pve_guest import PveGuest, local_node
 from nanny_ops.machine.procedure.snapshot_record import Records
 from nanny_ops.machine.procedure.step_error import StepFailed, to_step_failed
@@ -80,7 +81,7 @@ class RollbackRun:
     pace: Pace = field(default_factory=Pace)
     now: Callable[[], float] = time.time
     root: RootApi = ROOT
-    #: Returns the guest as a place where programs run; only the comparison of its outside state needs it.
+    #: Returns the guest as a place where programs run; its outside state and its pins need that.
     inside: Callable[[], Target] | None = None
 
     def execute(self, busy: str = "") -> JobResult:
@@ -212,7 +213,10 @@ class RollbackRun:
             reason = f"{reason} It could not be started, which is tried again: {error.message}"
             return Outcome.TARGET_STOPPED if outcome is Outcome.OK else outcome, reason
         where = "" if node == steps.pve.node else f" on node {node}"
-        return outcome, f"{reason} It is running{where}."
+        reason = f"{reason} It is running{where}."
+        if outcome is Outcome.OK and node == steps.pve.node and self.inside is not None:
+            reason = f"{reason} {pins.settle(self.directory.parent, self.job, self.inside, self.pace)}".rstrip()
+        return outcome, reason
 
 
 def _refusal(error: ProxmoxError, *, is_unattended: bool) -> Outcome:

@@ -28,6 +28,9 @@ kind               further keys
 ``saved``          name, source, old_version, version, origin and sha256 of a package that is saved for a downgrade
 ``not_saved``      the same with why in place of sha256
 ``saved_file``     name and old_version of a saved package that is still there; installed: its version now
+``pin_file``       no further keys: the target has the file of ``patch_scripts/apt_pins.sh``
+``pinned``         name and version of a pin in that file, which the target's own apt obeys
+``offered``        name and version of each update of a package that has several
 ``refused``        text that says why a downgrade has changed nothing
 ``docker``         no further keys: a Docker engine runs, so the agent lists its projects
 ``repairs``        no further keys: the prepared repairs of a release upgrade have run
@@ -61,6 +64,7 @@ from nanny_ops.protocol.patch_report import (
     StaleService,
     System,
 )
+from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
 #: Prefix of a note.
 MARK = b"nanny-note {"
@@ -74,7 +78,7 @@ Record = dict[str, Any]
 _FOR_THE_JOB = (
     "ended", "ended_by_restarts", "rows", "profiles", "has_docker", "has_run_repairs", "failed",
     "leaves_half_installed", "has_no_network", "may_have_changed", "has_updaters",
-    "saved", "saved_files", "refusal",
+    "saved", "saved_files", "refusal", "offered",
 )  # fmt: skip
 #: Maximum number of failed packages, and of lines for each.
 MAX_FAILED, MAX_LINES = 5, 40
@@ -144,6 +148,9 @@ class Notes:
     #: For the name and the version of each saved package: the version that is installed.
     saved_files: dict[tuple[str, str], str] = field(default_factory=dict)
     refusal: str = ""
+    #: Entries ``name=version``; ``pins`` is None without a pin file.
+    pins: list[str] | None = None
+    offered: list[str] = field(default_factory=list)
 
     def recovered(self) -> "Notes":
         """Return the notes as they are once the services that seemed not to start again have come back."""
@@ -315,6 +322,25 @@ def _saved_file(notes: Notes, record: Record) -> None:
     notes.saved_files[name, version] = installed
 
 
+def _pin_file(notes: Notes, _record: Record) -> None:
+    notes.pins = []
+
+
+def _pinned(notes: Notes, record: Record) -> None:
+    if notes.pins is not None:
+        _add_version(notes.pins, record)
+
+
+def _offered(notes: Notes, record: Record) -> None:
+    _add_version(notes.offered, record)
+
+
+def _add_version(pins: list[str], record: Record) -> None:
+    pin = as_pin(_text(record, "name", NAME), _text(record, "version", NAME))
+    if is_exact(pin) and len(pins) < MAX_PINS:
+        pins.append(pin)
+
+
 def _refused(notes: Notes, record: Record) -> None:
     notes.refusal = _text(record, "text", PATH)
 
@@ -382,6 +408,9 @@ _READERS: dict[str, Callable[[Notes, Record], None]] = {
     "saved": _saved,
     "not_saved": _saved,
     "saved_file": _saved_file,
+    "pin_file": _pin_file,
+    "pinned": _pinned,
+    "offered": _offered,
     "refused": _refused,
     "docker": _docker,
     "updaters": _updaters,

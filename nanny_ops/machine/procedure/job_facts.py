@@ -278,6 +278,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     # Downgrades
     #: The updates that an order is to take back, or that the job has taken back by itself.
     downgraded: list[RecentUpdate] = field(default_factory=list)
+    #: The pins that the target has at the end; None if no pin file was read.
+    pins: list[str] | None = None
     #: Of the latter: its cause, and a sentence on each suspect that was tried in vain.
     breakdown: Breakdown | None = None
     downgrades_in_vain: list[str] = field(default_factory=list)
@@ -402,6 +404,7 @@ ONLY_REPORTED = frozenset(
         "node",
         "overridden",
         "pending_changes",
+        "pins",
         "port_owners",
         "protection_remark",
         "regression_check",

@@ -38,6 +38,7 @@ from nanny_ops.machine.procedure.health import readability, result, stoppage, up
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.outside_state import guard
+from nanny_ops.machine.procedure.pins import after_patch as pins
 from nanny_ops.machine.procedure.regressions import check as regression_check
 from nanny_ops.machine.procedure.regressions import opening
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -158,6 +159,7 @@ class Workflow:
             pending_changes=facts.pending_changes,
             strays=facts.strays,
             removed=facts.removed_snapshots,
+            pins=facts.pins,
             lock_left=facts.lock_left,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
@@ -306,6 +308,7 @@ class Workflow:
         if run_result.done is None or run_result.outcome in UNREACHABLE:
             return
         stoppage.record(context, stdout)
+        pins.settle(context, self._notes(run_result), packages_or_none(stdout) or ())
         if is_in_sight:
             listing.record(context, stdout)
             updater_listing.record(context, stdout)

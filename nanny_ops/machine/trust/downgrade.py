@@ -1,4 +1,4 @@
-"""What a job may have of saved packages and downgrades.
+"""What a job may have of saved packages, downgrades and pins.
 
 The daemon asks so that it can refuse early, and the helper asks again, since it does not trust the daemon.
 """
@@ -28,14 +28,20 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     has_applications = (job.images and job.images.update) or (job.updaters and job.updaters.run)
     if has_applications or plan.rehearse or plan.release_upgrade:
         return "A downgrade is not rehearsed, and updates nothing."
+    return _refusal_of_policy(policy, job)
+
+
+def _refusal_of_policy(policy: Policy, job: ScriptJob) -> str:
     return refuses_downgrade(report(policy, ""), HOST if job.vmid is None else str(job.vmid))
 
 
 def bounded(job: ScriptJob, policy: Policy) -> ScriptJob:
-    """Return a job that saves packages only where they may go back.
+    """Return a job that saves packages only where they may go back, and pins only where a downgrade could.
 
     A downgrade records nothing, or the record would allow a further change.
     """
+    if job.pins is not None:
+        job = replace(job, pins=replace(job.pins, may_add=not _refusal_of_policy(policy, job)))
     if job.plan is None or (policy.downgrades and job.plan.downgrade is None and job.plan.release_upgrade is None):
         return job
     return replace(job, plan=replace(job.plan, save_packages=False, auto_downgrade=False))

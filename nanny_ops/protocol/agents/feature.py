@@ -93,6 +93,8 @@ STRICT_POLICY = "strict-policy"
 CLIENT_CHECK = "client-check"
 #: Looks for regressions in the days after a patch.
 REGRESSION_CHECK = "regression-check"
+#: Pins held versions in the own apt of a target.
+PINS = "pins"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -130,6 +132,7 @@ FEATURES: dict[str, str] = {
     UPDATERS: "run_updaters, which other agents ignore",
     CLIENT_CHECK: "nothing; the clients of a patched server are checked",
     REGRESSION_CHECK: "nothing; a patched target is observed for a week",
+    PINS: "nothing; a harmful version is also kept from a guest's own apt",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
@@ -170,4 +173,5 @@ ANNOUNCED: tuple[str, ...] = (
     UNDO_LOSSES,
     DOWNGRADE,
     REBOOT_CHECK,
+    PINS,
 )

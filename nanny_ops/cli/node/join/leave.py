@@ -1,4 +1,4 @@
-"""``nanny-agent leave``: undo a join. Guests, their snapshots and backups, and the history of orders stay."""
+"""``nanny-agent leave``: undo a join. Guests, their snapshots, backups and pins, and the history of orders stay."""
 
 import argparse
 import os
@@ -7,14 +7,14 @@ from pathlib import Path
 
 from nanny_ops.agent.app import Dependencies
 from nanny_ops.agent.settings import Settings
-from nanny_ops.cli.node.join import access, cluster, control_plane, installation, snapshots, step
+from nanny_ops.cli.node.join import access, cluster, control_plane, installation, pins, snapshots, step
 from nanny_ops.cli.node.join.cluster import Cluster
 from nanny_ops.cli.node.join.join import read_cluster, require_quorum, require_root
 from nanny_ops.cli.node.join.step import Step
 from nanny_ops.cli.node.status import agent_id_of
 from nanny_ops.cli.terminal.exit_code import DONE, FAILED
 from nanny_ops.errors import MachineError, NannyError
-from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER
+from nanny_ops.machine.procedure.downgrade.record_file import SHARED_FOLDER, STATE_DIRS
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 
 GO_ON = "Remove the cause and run 'nanny-agent leave' again, which goes on from there."
@@ -34,6 +34,7 @@ def leave(settings: Settings, dependencies: Dependencies, options: argparse.Name
         print(f"First the same is done over SSH on {', '.join(member.name for member in others)}.")
         print("The last node that leaves deletes the users and roles of nanny-ops.")
     staying = snapshots.describe(settings.pmxcfs_root, name) if found else ""
+    staying = f"{staying}\n{pins.describe([*map(Path, STATE_DIRS), settings.state_dir])}".strip()
     if options.dry_run:
         if staying:
             print(staying)

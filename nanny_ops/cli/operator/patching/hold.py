@@ -175,11 +175,12 @@ COLUMNS: dict[str, Column] = {
     "held for": "where",
     "held by": "held_by",
     "ends": "ends",
+    "binds": "binds",
     "reason": Note("reason"),
     "created": Extra(("created_at", age)),
     "id": Extra("id"),
 }
-PIPED = in_order(COLUMNS, "id")
+PIPED = in_order(COLUMNS, "id", "package", "held for", "held by", "ends", "reason", "created")
 PROPOSAL_COLUMNS: dict[str, Column] = {
     "package": "package",
     "version": "version",
@@ -362,10 +363,11 @@ def _summary(hold: PackageException) -> dict[str, Any]:
         "created": hold.created_at,
         "ends": row["ends"],
         "id": hold.id,
+        "binds": hold.binds,
     }
 
 
 def _row(hold: PackageException) -> dict[str, Any]:
     """Return a hold for people; an older control plane does not name what it applies to."""
     row = _json_row(hold)
-    return row | {"label": hold.label, "where": hold.applies_to or row["where"]}
+    return row | {"label": hold.label, "binds": hold.binds, "where": hold.applies_to or row["where"]}

@@ -11,7 +11,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure import held_versions, pinning
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store.offered_store import Version
@@ -29,6 +29,8 @@ class HeldSuspect:
     targets: dict[Place, Candidate] = field(default_factory=dict)
     #: Those of them that are broken, and on which the version is not pending.
     not_pending: set[Place] = field(default_factory=set)
+    #: Those of them whose own apt leaves it too.
+    pinned: set[Place] = field(default_factory=set)
     #: The target on which an admin has undone the version. Each such target has a hold of its own.
     undone_on: Place | None = None
     #: When each guest tries an application again whose new releases cannot be looked up.
@@ -84,7 +86,11 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
                     held.not_pending.add(target.place)
                 if retry_at := suspects.retry_at(target.place, version):
                     held.retries.append(retry_at)
-    return list(found.values())
+    return [replace(held, pinned=_pinned_on(tx, held)) for held in found.values()]
+
+
+def _pinned_on(tx: Tx, held: HeldSuspect) -> set[Place]:
+    return {place for place in held.targets if pinning.are_pinned(tx, place, [(held.package, held.version)])}
 
 
 def _pending(tx: Tx, suspects: Suspects, place: Place) -> list[Version]:

@@ -138,6 +138,10 @@ class Suspects:
         """Return the pending updates of packages that a target leaves."""
         return self.on(place, sorted({(row.name, row.candidate) for row in self._pending.get(place, ())}))
 
+    def pending_names(self, place: Place) -> set[str]:
+        """Return the packages of suspects of which any update is pending on a target."""
+        return {row.name for row in self._pending.get(place, ())} if self.versions else set()
+
     def unchecked(self, place: Place, found_after: datetime) -> list[Version]:
         """Return the suspects that may be pending on a target, although its last check has not listed their packages.
 

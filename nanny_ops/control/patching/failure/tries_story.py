@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
-from nanny_ops.control.patching.failure import condition, held_versions, next_steps, search_summary, story
+from nanny_ops.control.patching.failure import condition, held_versions, next_steps, pinning, search_summary, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.condition import Story
@@ -59,7 +59,7 @@ def of(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Story:
         summary=_summary(tries),
         symptom="\n".join(record.symptom),
         is_restored=tries.failure.is_rolled_back and not tries.has_loss,
-        cause=_cause(tries),
+        cause=f"{_cause(tries)} {_caveat(tx, tries)}".strip(),
         lost_data=search_summary.lost_data(record),
         notes=[*next_steps.overwritten(tx, tries.patch), *filter(None, [stop])],
         next_step=" ".join(_steps(tx, tries, lacks_fixes=lacks_fixes)),
@@ -97,6 +97,10 @@ def _cause(tries: Tries) -> str:
     return f"{causes} {'They are' if record.held[1:] else 'It is'} held back {until}."
 
 
+def _caveat(tx: Tx, tries: Tries) -> str:
+    return pinning.caveat(tx, [status_update.place(tx, tries.patch)], tries.held)
+
+
 def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
     record, history = tries.record, tries.history
     if tries.has_loss or condition.of(history).may_be_broken:
@@ -113,5 +117,5 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
     elif tries.held and lacks_fixes:
         command = held_versions.release_command(tries.held[0])
         yield f"If the fix cannot wait, adapt the guest to the new version, and run: {command}"
-    elif tries.held and tries.has_failed_at_reboot:
-        yield "Leave it out when you upgrade by hand: only nanny-ops holds it, and the harm shows only at a reboot."
+    elif tries.held and tries.has_failed_at_reboot and _caveat(tx, tries):
+        yield "Leave it out when you upgrade by hand: the harm shows only at a reboot."

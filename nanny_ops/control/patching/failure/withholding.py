@@ -8,7 +8,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import undone_patch
+from nanny_ops.control.patching.failure import pinning, undone_patch
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -41,6 +41,8 @@ def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec, now: datetime) ->
         holds += _precautions(tx, suspects, place, spec, now)
     if holds or spec.held_back:
         spec = replace(spec, held_back=holds)
+    if spec.pins is not None:
+        spec = replace(spec, pins=pinning.wanted(tx, team_id, place, spec))
     if spec.images is not None and spec.update_images:
         spec = replace(spec, images=of_images(spec.images, suspects, place))
     if spec.updaters is not None and spec.run_updaters:
@@ -51,8 +53,9 @@ def apply(tx: Tx, team_id: str, place: Place, spec: PatchSpec, now: datetime) ->
 def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
     """Return a patch that also leaves the packages which have broken another target while it waited, as in a batch."""
     spec = order.request_as(PatchSpec)
-    held = apply(tx, order.team_id, status_update.place(tx, order), spec, now).held_back
-    return order if held == spec.held_back else order.with_request(replace(spec, held_back=held))
+    applied = apply(tx, order.team_id, status_update.place(tx, order), spec, now)
+    fresh = replace(spec, held_back=applied.held_back, pins=applied.pins)
+    return order if fresh == spec else order.with_request(fresh)
 
 
 def refuse_named(request: PatchRequest, spec: PatchSpec) -> None:

@@ -28,7 +28,7 @@ MAX_SHARED, MAX_ALL_SHARED = 128 * 1024, 8 * 1024 * 1024
 #: Seconds to wait for the cluster file system.
 SECONDS = 20.0
 #: The state directories of an installed helper, and of an agent that runs as root.
-_INSTALLED = ("/var/lib/nanny-agent-helper/", "/var/lib/nannyagent/")
+STATE_DIRS = ("/var/lib/nanny-agent-helper/", "/var/lib/nannyagent/")
 
 
 def shared_path(context: JobContext) -> Path | None:
@@ -38,7 +38,7 @@ def shared_path(context: JobContext) -> Path | None:
         if credentials := access.read(jobs_dir):
             pmxcfs = credentials.pmxcfs
     # A demo or a test may run on a real node, and its VMIDs are not that cluster's.
-    if context.job.vmid is None or (pmxcfs == PMXCFS and not str(jobs_dir).startswith(_INSTALLED)):
+    if context.job.vmid is None or (pmxcfs == PMXCFS and not str(jobs_dir).startswith(STATE_DIRS)):
         return None
     if in_time(lambda: quorum.of_files(pmxcfs)) is None:
         return None

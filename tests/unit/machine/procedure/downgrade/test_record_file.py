@@ -78,7 +78,7 @@ def test_only_an_installed_agent_writes_to_the_usual_mount_point(
 ) -> None:
     monkeypatch.setattr(record_file, "PMXCFS", guest.pmxcfs)
     if is_installed:
-        monkeypatch.setattr(record_file, "_INSTALLED", str(guest.node_dir))
+        monkeypatch.setattr(record_file, "STATE_DIRS", str(guest.node_dir))
     guest.patch("2")
     assert shared.exists() is is_installed
 

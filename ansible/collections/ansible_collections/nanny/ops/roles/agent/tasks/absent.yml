@@ -15,6 +15,22 @@
   failed_when: false # none is there, or no dpkg
   check_mode: false
 
+- name: Read which pins were last seen
+  ansible.builtin.command:
+    argv: [grep, --recursive, --no-messages, "--include=*.txt", "=", /var/lib/nanny-agent-helper/pins, /var/lib/nannyagent/pins]
+  register: agent_pins
+  changed_when: false # read-only
+  failed_when: false # most nodes have none
+  check_mode: false
+
+- name: Name the pins that stay
+  ansible.builtin.debug:
+    msg: >-
+      These versions stay pinned away; newer ones come in. To let them in too, delete
+      /etc/apt/preferences.d/00-nanny-ops-downgrades there:
+      {{ agent_pins.stdout_lines | map('basename') | map('replace', '.txt:', ': ') | join('; ') }}
+  when: agent_pins.stdout != ""
+
 - name: Remove the package
   ansible.builtin.command:
     argv: [dpkg, "--{{ 'purge' if agent_state == 'purged' else 'remove' }}", nanny-agent]
