@@ -55,6 +55,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_saved.sh"
 . "${0%/*}/apt_save.sh"
 . "${0%/*}/apt_downgrade.sh"
+. "${0%/*}/apt_pins.sh"
 . "${0%/*}/apt_stop.sh"
 . "${0%/*}/apt_inventory.sh"
 . "${0%/*}/apt_report.sh"

@@ -83,6 +83,7 @@ pin_downgrades() {
     } | write_pins || warn_of_pins
 }
 drop_outdated_pins() {
+    ! $dry_run || return 0
     pinned_versions | while read -r name version; do
         present=$(installed_version "$name")
         if [ -n "$present" ] && "$dpkg" --compare-versions "$present" lt "$version"; then echo "$name $version"; fi
@@ -93,7 +94,7 @@ report_pins() {
     $dry_run || awk -F '\t' -v OFS='\t' 'NR == FNR { count[$1]++; next } count[$1] > 1 { print $1, $3 }
     ' "$work/versions" "$work/versions" | notes offered name version
     [ -f "$preference_parts/$downgrade_pins" ] || return 0
-    $dry_run || drop_outdated_pins
+    drop_outdated_pins
     note pin_file
     effective_pins | tr ' ' '\t' | notes pinned name version
 }

@@ -11,6 +11,7 @@ from nanny_ops.protocol.dependency import MAX_CLIENTS, MAX_CONNECTIONS, ClientRe
 from nanny_ops.protocol.downgrade import LEFT, MAX_UPDATES, RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledReport
 from nanny_ops.protocol.outside_state import OutsideState, why_no_rollback
+from nanny_ops.protocol.pins import MAX_PINS
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.regression import (
@@ -380,6 +381,8 @@ class PatchReport:
     recent_updates: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] | None = None
     #: The updates that this job has taken back: on order, or by itself with ``auto_downgrade``.
     downgraded: Annotated[list[RecentUpdate], MaxLen(MAX_UPDATES)] = field(default_factory=list)
+    #: The versions that the pin file keeps from the target's own apt, as ``name=version``; null if none was read.
+    pins: Annotated[list[Name], MaxLen(MAX_PINS)] | None = None
     #: What Docker runs in the guest after the job; null if the job has not looked.
     applications: Applications | None = None
     #: With ``update_images``: what happened to the image of each service.

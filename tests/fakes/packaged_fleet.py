@@ -94,6 +94,9 @@ class Guest:
     #: The data that it takes from outside, and the source package of those packages that share one.
     intake: list[Intake] = field(default_factory=list)
     sources: dict[str, str] = field(default_factory=dict)
+    #: Its pin file, and whether its node may add to that.
+    pins: list[str] = field(default_factory=list)
+    takes_pins: bool = True
 
 
 class PackagedFleet(ScheduledFleet):
@@ -143,6 +146,7 @@ class PackagedFleet(ScheduledFleet):
         request = RollbackRequest(agent_id=machine.node, vmid=machine.vmid, snapshot=snapshot)
         self.call(order_service.place, "rollback", request, "")
         self.run(600)
+        guest.pins = [f"{name}={number}" for name, number in guest.has.items() if number > 1]
         guest.has, guest.is_healthy = dict.fromkeys(guest.has, 1), True
 
     def history(self, name: str) -> failure_history.FailureHistory:
@@ -244,7 +248,7 @@ class PackagedFleet(ScheduledFleet):
         found = replace(found, installed=InstalledReport(digest="d", count=len(rows), rows=rows, architecture="amd64"))
         success = outcome in {"ok", "nothing_to_do"}
         done = ResultMetadata(operation_id=job.order.id, success=success, outcome=outcome, claim="c")
-        return replace(done, package_list=changes, report=found)
+        return replace(done, package_list=changes, report=_with_pins(guest, spec, new, found))
 
     def _update(self, guest: Guest, name: str) -> dict[str, Any]:
         versions = {"old_version": str(guest.has[name]), "version": str(self.newest[name])}
@@ -295,6 +299,16 @@ def _downgraded(broken: PatchReport, update: dict[str, Any]) -> PatchReport:
         left=[*broken.left, RemainingPackage(**update, why="downgraded")],
         downgraded=[RecentUpdate(source=update["name"], packages=[ReplacedPackage(**update)])],
     )
+
+
+def _with_pins(guest: Guest, spec: PatchSpec, new: dict[str, int], found: PatchReport) -> PatchReport:
+    """Return the report of a job that has pinned what is held or was tried, unless the guest now has that."""
+    if spec.pins_on_node is not None and guest.takes_pins and found.system is not None:
+        held = [(name, int(number)) for name, number in (pin.split("=") for pin in spec.pins_on_node)]
+        refused = [(one.name, int(one.version)) for one in found.failed_packages()]
+        versions = sorted({*held, *refused, *new.items()})
+        guest.pins = [f"{name}={number}" for name, number in versions if guest.has.get(name, number) < number]
+    return replace(found, pins=guest.pins or None)
 
 
 def _with_abilities(guest: Guest, spec: PatchSpec, found: PatchReport) -> PatchReport:

@@ -357,6 +357,7 @@ def _undone(record: Record) -> Text:
         lines.append("No check had seen that, so a patch has installed them again. If they do harm, roll back again.")
         return Text(f"{name}: {updates} installed again after your rollback", lines, "/console/orders")
     lines.append(f"These versions are now held back on {name}. It gets newer versions, and all other updates.")
+    lines.append("'nanny-ops hold list' shows whether the holds bind its own updates too.")
     if detail["fixes"]:
         lines.append(f"Security fixes among them: {with_rest(detail['security'], detail['fixes'])}.")
     versions = [(package, number) for package, _, number in (one.partition(" ") for one in detail["packages"])]

@@ -275,6 +275,10 @@ class Apt:
             if guest.booted_with[KERNEL] != versions[KERNEL]:
                 why.append(f"the running kernel is {guest.booted_with[KERNEL]}, the next boot uses {versions[KERNEL]}")
         self._note("reboot", required=bool(why), why=why)
+        if guest.disk.pins:
+            self._note("pin_file")
+        for name, version in guest.disk.pins:
+            self._note("pinned", name=name, version=version)
         if self._has("inventory"):
             self._report_inventory()
 

@@ -82,6 +82,8 @@ class Disk:
     machine_id: str = ""
     #: The version that dpkg has last configured of each package that it has unpacked since.
     configured: dict[str, str] = field(default_factory=dict)
+    #: The names and versions in the pin file.
+    pins: list[tuple[str, str]] = field(default_factory=list)
 
 
 @dataclass

@@ -63,6 +63,8 @@ class Shell:
         words = bare(argv)
         if question_round.is_round(words):
             return question_round.answer(words, self.run)
+        if words[:2] == ["sh", "-c"] and "set_pins" in words[2]:
+            return self._set_pins(words[4:])
         if words[:2] == ["sh", "-c"]:
             result = self._keep_script(words[2], words[4:], stdin) or self._inspect(words[2], words[3:])
         else:
@@ -83,6 +85,13 @@ class Shell:
             else:
                 run.task = guest.stage.begin(Apt(guest, run, guest.files[path], arguments).main())
         return guest.runs[folder]
+
+    def _set_pins(self, arguments: list[str]) -> ProcessResult:
+        disk, entries = self.guest.disk, [argument.split("=") for argument in arguments]
+        disk.pins = [
+            (name, version) for kind, name, version in entries if kind == "add" or (name, version) in disk.pins
+        ]
+        return done(0, "".join(f"{name} {version}\n" for name, version in disk.pins))
 
     def _program(self, words: list[str]) -> ProcessResult | None:
         guest = self.guest

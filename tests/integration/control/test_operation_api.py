@@ -42,6 +42,7 @@ def test_order_moves_from_pending_through_running_to_completed(operator: httpx.C
             "lease": 0,
             "lease_seconds": 0,
             "exclude": None,
+            "pins": None,
             "repair_decision": None,
             "before_patch": None,
         }
@@ -66,6 +67,7 @@ def test_a_lease_belongs_to_one_claim(operator: httpx.Client, agent: Agent) -> N
         "lease": 1,
         "lease_seconds": 120,
         "exclude": [],
+        "pins": None,
         "repair_decision": None,
         "before_patch": None,
     }

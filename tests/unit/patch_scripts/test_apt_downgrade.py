@@ -132,13 +132,13 @@ def test_the_option_needs_a_checksum_for_each_version_to_install(system: System)
 
 
 def test_the_version_that_was_taken_back_is_pinned_until_it_or_a_newer_one_is_installed(system: System) -> None:
-    pin = "printf '%s\\n' {} >requested; pin_downgrades; pinned_downgrades"
+    pin = "printf '%s\\n' {} >requested; pin_downgrades; pinned_versions"
     assert system.run(pin.format("a=10=9= forth=9=10= added=10==")) == ["a 10"]
     assert system.run(pin.format("b=10=9= c=10=9=")) == ["a 10", "b 10", "c 10"]
     for name, version in {"a": "9", "b": "10", "c": "11"}.items():
         system.install(name, version)
-    assert len(system.run("dry_run=true; drop_outdated_pins; pinned_downgrades")) == 3
-    assert system.run("drop_outdated_pins; pinned_downgrades") == ["a 10"]
+    assert len(system.run("dry_run=true; drop_outdated_pins; pinned_versions")) == 3
+    assert system.run("drop_outdated_pins; pinned_versions") == ["a 10"]
 
 
 @pytest.mark.parametrize(("version", "programs"), [("2", ["dpkg", "apt-get"]), ("3", ["apt-get"])])

@@ -175,12 +175,12 @@ COLUMNS: dict[str, Column] = {
     "held for": "where",
     "held by": "held_by",
     "ends": "ends",
-    "binds": "binds",
     "reason": Note("reason"),
     "created": Extra(("created_at", age)),
     "id": Extra("id"),
+    "binds": "binds",
 }
-PIPED = in_order(COLUMNS, "id", "package", "held for", "held by", "ends", "reason", "created")
+PIPED = in_order(COLUMNS, "id")
 PROPOSAL_COLUMNS: dict[str, Column] = {
     "package": "package",
     "version": "version",

@@ -41,7 +41,7 @@ class Fleet(ScheduledFleet):
             shop = job.machine
             left = [RemainingPackage(name="shop", version=shop.packages.pop("shop"), why="exception", security=False)]
             shop.outcome, shop.service_changes = "ok", []
-            shop.reported = shop.probed = {"watch": Watch(result="healthy"), "left": left}
+            shop.reported = shop.probed = {"watch": Watch(result="healthy"), "left": left, "pins": ["shop=2.4.0"]}
 
 
 def play(fleet: Fleet) -> WorkReport:

@@ -1,0 +1,64 @@
+"""Which versions a patch is told to pin, and what the list and the report make of the pins that were seen."""
+
+from datetime import datetime
+
+import pytest
+
+from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.failure import pinning
+from nanny_ops.control.patching.kind import KIND
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.schedules import hold_list
+from tests.fakes.packaged_fleet import PackagedFleet
+from tests.fakes.simulated_fleet import PERSON, TEAM
+
+
+@pytest.fixture
+def sim(database: Database, now: datetime) -> PackagedFleet:
+    made = PackagedFleet(database, now, {name: ["libssl", "cart"] for name in ("shop", "wiki")})
+    made.publish("libssl")
+    made.publish("cart", breaks=("shop", "wiki"))
+    made.schedule(searches=True)
+    return made
+
+
+def binds(sim: PackagedFleet) -> str:
+    key = sim.suspects()["cart"].id
+    return sim.database.read_now(lambda tx: hold_list.get(tx, PERSON, key, sim.now)).binds
+
+
+def test_only_the_guilty_version_stays_pinned_and_only_until_its_release(sim: PackagedFleet) -> None:
+    assert "binds only" not in sim.night()
+    assert [guest.pins for guest in sim.guests.values()] == [["cart=2"], ["cart=2"]]
+    assert binds(sim) == "apt too"
+    records = [KIND.to_record(job.order) for job in sim.jobs if job.order.kind == "patch"]
+    assert {(one.mode, one.pins is None) for one in records} == {("apply", False), ("dry-run", True)}
+
+    sim.call(hold_list.release, sim.suspects()["cart"].id)
+    sim.order("wiki")
+    assert KIND.to_record(sim.jobs[-1].order).pins == []
+
+
+@pytest.mark.parametrize("name", ["shop", "wiki"])
+def test_a_pin_that_was_ordered_but_not_seen_is_not_claimed(sim: PackagedFleet, name: str) -> None:
+    sim.guests[name].takes_pins = False
+    assert "hold binds only nanny-ops" in sim.night()
+    assert binds(sim) == f"apt too, but only nanny-ops on {name}"
+
+
+@pytest.mark.parametrize(
+    ("wanted", "seen", "ordered", "is_due"),
+    [
+        (["a=2"], [], None, True),
+        ([], ["a=2"], ["a=2"], True),
+        (["a=2"], ["a=2"], None, False),
+        (["a=2"], [], ["a=2"], False),  # its node refuses, and no backup is made for that in each run
+        (None, ["a=2"], None, False),
+    ],
+)
+def test_pins_are_worth_one_patch(
+    wanted: list[str] | None, seen: list[str], ordered: list[str] | None, is_due: bool
+) -> None:
+    status = Upkeep("c", "lxc:100", TEAM, body={pinning.KEY: {"seen": seen, "ordered": ordered}})
+    assert pinning.are_due(status, PatchSpec(mode="apply", pins=wanted)) == is_due
