@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Literal
 
 from nanny_ops.diagnosis.sources import error_causes
-from nanny_ops.protocol.regression import ENDED, FAILS, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import COUNTED, ENDED, FAILS, Regression, SuspectedUpdate
 from nanny_ops.protocol.updater import UPDATER, UPDATER_RAN
 
 #: The patch is to blame for a ``regression``. A ``suspicion`` is told, but holds nothing. A ``note`` blames no update.
@@ -18,8 +18,10 @@ _OUTAGES = ("service", "cluster", "process", "port", "socket")
 
 IN_UPDATED_FILE = "The error points into an updated file."
 AT_FIRST_USE = "The trouble began with the first use after the patch."
+AT_FIRST_CHECK = "It has failed at the first check after the update."
 OF_UPDATED_PROGRAM = "The updated program itself fails."
 HAD_WORKED = "It had worked with the updates, and nothing points at one."
+MAY_HAVE_WORKED = "It is not known to have failed at the first use of the updates, and nothing points at one."
 USES_NO_UPDATE = "It is not known to use any of the updates."
 CLEARED = "It has also failed without the updates that it uses."
 UNSTEADY = "Such a change is often harmless."
@@ -38,6 +40,16 @@ class Blame:
     likely: list[SuspectedUpdate] = field(default_factory=list)
     #: The updates that other targets leave meanwhile.
     held: list[SuspectedUpdate] = field(default_factory=list)
+
+    @property
+    def first_foreign(self) -> SuspectedUpdate | None:
+        """Return the closest installed update that no patch has brought, unless another one is likely."""
+        return next((one for one in self.likely or self.suspects if one.foreign and one.is_installed), None)
+
+    @property
+    def is_foreign(self) -> bool:
+        """Return whether only such updates are in question, so that no downgrade or search can help."""
+        return bool(self.suspects) and all(one.foreign for one in self.likely or self.suspects)
 
 
 def judge(symptom: Regression) -> Blame:
@@ -82,7 +94,11 @@ def _evidence(symptom: Regression) -> tuple[str, list[SuspectedUpdate]]:
     untried = [one for one in used if not one.has_worked]
     if symptom.signal in _OUTAGES and not _close(untried) and any(one.why in _OWN for one in used):
         return OF_UPDATED_PROGRAM, used
-    return (AT_FIRST_USE, untried) if untried else (HAD_WORKED, [])
+    if not untried:
+        return MAY_HAVE_WORKED if any(one.is_assumed for one in used) else HAD_WORKED, []
+    if symptom.signal not in COUNTED and any(one.foreign for one in untried):
+        return AT_FIRST_CHECK, untried
+    return AT_FIRST_USE, untried
 
 
 def _close(suspects: Sequence[SuspectedUpdate]) -> list[SuspectedUpdate]:
@@ -96,15 +112,18 @@ def _one_update(chosen: Sequence[SuspectedUpdate], suspects: Sequence[SuspectedU
 
 
 def _as_of_now(symptom: Regression, blame: Blame) -> Blame:
-    """Add the holds. A symptom that stays without an update clears it, and one that ends without it convicts it."""
+    """Add the holds. A symptom that stays without an update clears it, and an end after its downgrade convicts it."""
     suspects, likely = blame.suspects, blame.likely
     if symptom.state == FAILS:
-        suspects = [one for one in suspects if one.is_installed]
-        likely = [one for one in likely if one.is_installed]
+        suspects = [one for one in suspects if one.is_installed or one.still_runs]
+        likely = [one for one in likely if one.is_installed or one.still_runs]
     held = likely or _close(suspects)
     if symptom.state == ENDED:
         removed = [one for one in suspects if not one.is_installed]
-        likely = held = [one for one in likely if one in removed] or _one_update(removed, removed)
+        # Newer versions come anyway, so one that came before the end proves nothing.
+        taken_back = [one for one in removed if not one.is_superseded]
+        held = [one for one in likely if one in taken_back] or _one_update(taken_back, taken_back)
+        likely = held or [one for one in likely if one in removed]
     return replace(blame, suspects=suspects, likely=likely, held=held if blame.level == "regression" else [])
 
 
@@ -118,9 +137,12 @@ def _completed(symptom: Regression) -> Regression:
     elif symptom.is_weak and symptom.signal != "error_line":
         cause = error_causes.Cause(UNSTEADY)
     # Only the counts of jobs and requests show whether the first use has failed.
-    has_worked = symptom.signal not in ("job", "request") or bool(symptom.count_since and symptom.count_since.good)
+    is_assumed = symptom.signal not in ("job", "request")
+    has_worked = is_assumed or bool(symptom.count_since and symptom.count_since.good)
     suspects = [
-        replace(one, has_worked=has_worked, why="dependency" if one.why == "library" else one.why)
+        replace(
+            one, has_worked=has_worked, is_assumed=is_assumed, why="dependency" if one.why == "library" else one.why
+        )
         for one in symptom.suspects
         if one.why != "neighbour"
     ]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from nanny_ops.diagnosis import foreign_words
 from nanny_ops.diagnosis.blame import Blame, judge
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.regression import Regression, SuspectedUpdate
@@ -14,7 +15,18 @@ NAMED, MAX_QUOTE = 6, 200
 
 
 def cause(blame: Blame) -> str:
-    """Return a sentence on the update, if any is suspected, and then the reason."""
+    """Return a sentence on the update, if any is suspected, then the reason, and who else has installed it."""
+    return f"{judgement(blame)} {installer(blame)}".strip()
+
+
+def installer(blame: Blame) -> str:
+    """Return the sentence on who has installed the closest foreign suspect; empty without one."""
+    first = blame.first_foreign
+    return foreign_words.installation(first.name, first.foreign) if first and first.foreign else ""
+
+
+def judgement(blame: Blame) -> str:
+    """Return the cause without the installer."""
     if blame.level == "note":
         return blame.reason
     if blame.likely:

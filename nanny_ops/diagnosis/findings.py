@@ -84,7 +84,9 @@ class Findings:
     def _as_lead(self, verdict: Verdict) -> Cause:
         """Return a match without actions, since nothing shows that it is the cause."""
         cause = self.changes.explain(verdict.to_cause(), verdict.values)
-        return replace(cause, confidence="Low", plan=[PlanStep(text=step.text) for step in cause.plan])
+        return replace(
+            cause, confidence="Low", plan=[PlanStep(text=step.text, is_aside=step.is_aside) for step in cause.plan]
+        )
 
     def _found(self) -> Diagnosis:
         distinct = _without_echoes(self.causes)[:MAX_CAUSES]

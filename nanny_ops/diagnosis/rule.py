@@ -49,6 +49,7 @@ class Advice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     when: Conditions = {}
     action: Literal["patch", "reboot", "service_restart", "playbook"] | None = None
     argument: str = ""
+    aside: bool = False
 
 
 class Rule(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -73,7 +73,7 @@ class Verdict:
         argument = self.render(advice.argument)
         if argument and not _ARGUMENT.fullmatch(argument):
             return PlanStep(text=self.render(advice.do))
-        return PlanStep(text=self.render(advice.do), action=advice.action, argument=argument)
+        return PlanStep(text=self.render(advice.do), action=advice.action, argument=argument, is_aside=advice.aside)
 
 
 def evaluate(rules: Sequence[Rule], measures: Mapping[str, Sequence[Values]]) -> list[Verdict]:

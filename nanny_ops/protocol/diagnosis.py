@@ -103,6 +103,8 @@ class PlanStep:
     action: Literal["patch", "reboot", "service_restart", "playbook"] | None = None
     #: The unit to restart, or the playbook to run.
     argument: str = ""
+    #: Whether the step only says that its finding is not the subject of the question.
+    is_aside: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

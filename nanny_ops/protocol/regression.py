@@ -3,6 +3,7 @@
 Times are UTC in ISO 8601, and empty if unknown. Words such as ``signal`` are strings, since a newer agent may add one.
 """
 
+import re
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Annotated
@@ -24,6 +25,13 @@ FAILS, UNUSED, ENDED = "fails", "unused", "ended"
 COUNTED = frozenset({"job", "process", "request", "error_line"})
 #: The signals with which a proxy may pass on the failure of an application behind it.
 OF_THE_WEB = ("request", "page", "probe")
+#: The installers that apt's history tells apart.
+UNATTENDED, APT = "unattended-upgrades", "apt"
+#: ``NAME=VERSION``, or a file in apt's cache; neither needs quotes in a shell.
+OLD_VERSION = re.compile(
+    r"[a-z0-9][a-z0-9+.-]{1,99}=[0-9][A-Za-z0-9.+:~-]{0,99}"
+    r"|/var/cache/apt/archives/[a-z0-9][a-z0-9+.-]{1,99}_[0-9][A-Za-z0-9.+%~_-]{0,119}\.deb"
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +42,18 @@ class RegressionOrder:
     alone: bool = False
     #: The target's last patch that has passed. A node that has not run it gets its state before with the lease.
     patch_id: Name = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ForeignUpdate:
+    """How an update came that no careful patch has installed, by the target's own word."""
+
+    #: ``unattended-upgrades`` or ``apt``, and the user who has called that through sudo; each is empty if unknown.
+    installer: Word = ""
+    user: Word = ""
+    at: Word = ""
+    #: The arguments with which apt-get would install the earlier versions; empty if it cannot, and null if unknown.
+    old_versions: Annotated[list[Name], MaxLen(MAX_ENTRIES)] | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,8 +73,15 @@ class SuspectedUpdate:
     is_installed: bool = True
     #: Whether the subject had worked with that version before the symptom began.
     has_worked: bool = False
+    #: Whether that is only assumed, since no success was seen.
+    is_assumed: bool = False
     #: Whether the symptom has also shown while that version was taken back.
     is_cleared: bool = False
+    #: Whether a newer version has replaced it, and whether its service has not been restarted since any replacement.
+    is_superseded: bool = False
+    still_runs: bool = False
+    #: Null for the update of a patch. With it, ``patch_id`` names no order.
+    foreign: ForeignUpdate | None = None
 
     @property
     def update(self) -> str:
@@ -93,7 +120,7 @@ class Regression:
     subject: Name
     service: Name = ""
     state: Word = FAILS
-    #: The patch of the likeliest suspect, or else the last one before the symptom began.
+    #: The patch of the likeliest suspect, or else the last one before the symptom began, or else the first.
     patch_id: Name = ""
     #: The first and the latest failure.
     since: Word = ""

@@ -31,7 +31,7 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
     cause = _cause(target.words, target.story)
     is_cause = target.condition.state == "needs_repair"
     if target.has_likely_update and _is_about_other_trouble(diagnosis):
-        cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER)])
+        cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER, is_aside=True)])
     elif target.has_likely_update:
         is_cause = not target.has_suspicion
     if not is_cause:
@@ -53,8 +53,8 @@ def _is_about_other_trouble(diagnosis: Diagnosis) -> bool:
     if diagnosis.causes:
         return all(one.rule != _OF_NODE for one in diagnosis.causes)
     # A regression is also a mere lead if the node could not read the logs again.
-    plans = [[step.text for step in one.plan] for one in diagnosis.leads if one.rule == _OF_NODE]
-    return bool(plans) and all(_ANOTHER_MATTER in plan for plan in plans)
+    plans = [one.plan for one in diagnosis.leads if one.rule == _OF_NODE]
+    return bool(plans) and all(any(step.is_aside for step in plan) for plan in plans)
 
 
 def _cause(words: str, failure: Story) -> Cause:

@@ -36,6 +36,9 @@ class PatchRegression:
     later_changes: str
     #: The command that takes the likely update back, or else searches; empty if the question is about something else.
     command: str
+    #: For a foreign update: who has installed it, and the check that finds its way back, which is too long for a step.
+    installer: str
+    check: str
     is_package: bool
     named: bool
     #: It has a likely update, was seen just now, and is the subject of the question.
@@ -67,6 +70,7 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
         update = f"the update of {first.name}{earlier} to {first.version or 'another version'}"
         is_package, is_meant = bool(_PACKAGE.fullmatch(first.name)), _is_meant(survey, found, blame)
         command = f"{_command(survey)} {first.name if blame.likely else '--search'}"
+        check = f"nanny-ops patch {survey.scope.vmid or 'NODE'} --dry-run"
         yield PatchRegression(
             unit=found.service,
             symptom=found.text.rstrip("."),
@@ -74,10 +78,12 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
             error=found.quote,
             change=update if blame.likely else "a patch",
             age=next((patch.age for patch in recent.patches if patch.id == first.patch_id), None),
-            cause=blame_words.cause(blame).rstrip("."),
+            cause=blame_words.judgement(blame).rstrip("."),
             is_likely=bool(blame.likely),
             later_changes=_listed([one.name for one in found.later_changes]),
-            command=command if is_package and is_meant else "",
+            command=command if is_package and is_meant and not blame.is_foreign else "",
+            installer=blame_words.installer(blame).rstrip("."),
+            check=check if blame.first_foreign and is_meant else "",
             is_package=is_package,
             named=_is_asked(survey, found),
             fits=bool(blame.likely) and is_meant and found.key in recent.current,

@@ -52,7 +52,7 @@ def compared(target: Commands, period: Period, now: datetime) -> RecentPatches:
     stopped = stops.on_purpose(target, before, present)
     lost = [states.to_symptom(one, present) for one in states.losses(period, present, stopped, unsteady=())]
     unread: list[str] = []
-    period, seen = check.read_logs(target, period, unread, may_read=True)
+    period, seen = check.read_logs(target, period, present, now, unread, may_read=True)
     symptoms = [*(one for one in lost if one.regression.signal == "service"), *seen.symptoms]
     unasked = {one.subject for one in period.regressions if one.signal != "service"}
     seen = replace(seen, symptoms=symptoms, look=present, stopped=stopped, unsettled=unasked)
@@ -63,7 +63,7 @@ def compared(target: Commands, period: Period, now: datetime) -> RecentPatches:
 def kept(period: Period, now: datetime) -> RecentPatches:
     """Return the recent patches with the symptoms that a period has."""
     patches = []
-    for patch in reversed(period.patches):
+    for patch in reversed(period.installations):
         installed = {one.name for one in patch.updates if changes.is_installed(period, one)}
         users = [replace(one, packages=[name for name in one.packages if name in installed]) for one in patch.users]
         age = max(0, (now - patch.at).total_seconds())

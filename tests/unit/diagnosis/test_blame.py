@@ -40,6 +40,8 @@ def names(updates: list[SuspectedUpdate]) -> str:
         ([NAMED], {"has_worked": True}, "note", blame.HAD_WORKED),
         ([replace(APP, is_cleared=True)], {}, "note", blame.CLEARED),
         ([replace(APP, is_cleared=True, is_installed=False), TOOL], {}, "regression", blame.AT_FIRST_USE),
+        ([replace(TOOL, is_assumed=True)], {"has_worked": True}, "note", blame.MAY_HAVE_WORKED),
+        ([TOOL], {"is_defect": None, "signal": "page"}, "note", blame.MAY_HAVE_WORKED),
         ([], {}, "note", blame.USES_NO_UPDATE),
         ([TLS], {}, "suspicion", blame.AT_FIRST_USE),
         ([APP], {"signal": "error_line"}, "suspicion", blame.AT_FIRST_USE),

@@ -17,6 +17,7 @@ from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, Know
 from nanny_ops.control.patching.failure.recent_updates import Downgraded
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
+from nanny_ops.diagnosis import foreign_words
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.image_name import is_image
@@ -51,6 +52,19 @@ def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
     """Return the offer for an open regression; after a downgrade, none until the symptom has shown again."""
+    blame = known.blame
+    if known.symptom.state == FAILS and any(one.still_runs for one in blame.likely or blame.suspects):
+        return Offer("Restart the service: a suspect has been replaced, but its process is older than that.")
+    own = Offer() if blame.is_foreign else _for_own_updates(tx, place, named, known)
+    if blame.first_foreign is None:
+        return own
+    # Its command is for the target's own shell, and so is not that of the offer.
+    by_hand = foreign_words.way_back(blame.first_foreign)
+    texts = [by_hand, own.text] if blame.suspects[0].foreign else [own.text, by_hand]
+    return Offer(" ".join(texts).strip(), own.command)
+
+
+def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
     symptom = known.symptom
     if known.suspects and is_image(known.suspects[0][0]):  # the search would only try innocent packages
         return Offer()

@@ -22,12 +22,16 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
     symptom = first.symptom
     fault = "a fault" if first.is_regression else "a new error"
-    start = "It also has" if own.damage else "Its patch passed the health check, but it has"
+    start = "Its patch passed the health check, but it has"
+    if own.damage:
+        start = "It also has"
+    elif first.blame.is_foreign:
+        start = "It was patched without the health check of nanny-ops, and has"
     summary = f"{start} {fault}, first seen {first.since:{_TIME}}."
     if first.downgraded_at:
         summary += f" The fault has shown again after the downgrade of {first.downgraded_at:{_TIME}}."
     return Story(
-        order_id=symptom.patch_id,
+        order_id="" if first.blame.is_foreign else symptom.patch_id,
         summary=summary,
         symptom=_what(first),
         log_line=symptom.quote,
@@ -121,7 +125,8 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        yield f"Other guests and hosts skip {versions} for one run only, and for good if its downgrade ends the fault."
+        proof = "" if known.blame.is_foreign else ", and for good if its downgrade ends the fault"
+        yield f"Other guests and hosts skip {versions} for one run only{proof}."
     if not known.is_regression:
         yield "This symptom holds no update back."
     yield "Nothing is undone without your order, and later patches go on."

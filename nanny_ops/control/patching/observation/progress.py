@@ -68,6 +68,9 @@ def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
 
 
 def _is_to_be_watched(tx: Tx, patch: StoredOrder, report: PatchReport) -> bool:
+    # A node also observes a patch with nothing to do, if others update its target.
+    if report.regression_check is not None and patch.id in report.regression_check.patch_ids:
+        return True
     verdict = patch_verdict.of(patch)
     if report.watch is None or report.rolled_back or not verdict.changed:
         return False

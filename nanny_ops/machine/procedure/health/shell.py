@@ -1,4 +1,4 @@
-"""The shell scripts of this folder, as queries that run inside a target."""
+"""The shell scripts of this folder and of the regression check, as queries that run inside a target."""
 
 import base64
 import gzip
@@ -14,6 +14,8 @@ CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
 _LOG_FILES = ("docker", "logs/places", "logs/log_files")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
+    "../regressions/how_ended": ("docker",),
+    "../regressions/other_causes": ("docker",),
     "containers": ("docker",),
     "http_code": ("docker",),
     "listeners": ("docker", "sites"),

@@ -3,17 +3,36 @@
 import re
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
+from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.symptom import stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
-from nanny_ops.patch_scripts.assembled import compact
 from nanny_ops.protocol.logic.package_list import plain
-from nanny_ops.protocol.regression import MAX_ENTRIES, LaterChange, SuspectedUpdate
+from nanny_ops.protocol.regression import APT, MAX_ENTRIES, UNATTENDED, LaterChange, SuspectedUpdate
 
 UNREAD = "Its installed packages could not be read, so a later change may be missed."
+#: The time limit of the reading.
+SECONDS = 40
+#: The installer of a run that our own script has begun.
+OURS = "nanny-ops"
+
+
+@dataclass(frozen=True)
+class Run:
+    """One run of a package manager; ``installer`` and ``user`` are as in ``ForeignUpdate``."""
+
+    began: int
+    ended: int
+    installer: str = ""
+    user: str = ""
+    #: The old and the new version, by package.
+    upgrades: dict[str, tuple[str, str]] = field(default_factory=dict)
+
+    def has_brought(self, package: str, version: str) -> bool:
+        """Return whether it has updated a package to a version."""
+        return package in self.upgrades and self.upgrades[package][1] == version
 
 
 @dataclass
@@ -22,17 +41,18 @@ class Changes:
 
     time: int = 0
     versions: dict[str, str] = field(default_factory=dict)
-    #: By package; only dpkg tells these two.
+    #: By package; only dpkg tells the sources, and only dpkg and rpm the times.
     sources: dict[str, str] = field(default_factory=dict)
     installed_at: dict[str, int] = field(default_factory=dict)
     #: By path, the latest first.
     edited_at: dict[str, int] = field(default_factory=dict)
+    #: By apt's history, the oldest first.
+    runs: list[Run] = field(default_factory=list)
 
 
 def query(since: int) -> Query:
     """Return the query that reads the changes since a time."""
-    script = compact(Path(__file__).with_suffix(".sh").read_text("ascii"))
-    return Query(argv=["sh", "-c", script, "changes", str(since)], seconds=40, max_output=400_000)
+    return shell.query("../regressions/changes", str(since), seconds=SECONDS, max_output=400_000)
 
 
 def read(answer: QueryResult) -> Changes:
@@ -53,7 +73,31 @@ def read(answer: QueryResult) -> Changes:
                 found.installed_at[name] = number(time)
             case ["edited", time, path]:
                 found.edited_at[path] = number(time)
+    found.runs = [run for run in _runs(lines) if 0 < run.began <= run.ended <= found.time + SECONDS]
     return found
+
+
+def _runs(lines: list[str]) -> list[Run]:
+    runs, upgrades = [], dict[str, tuple[str, str]]()
+    for line in lines:
+        match plain(line)[:255].split(" "):
+            case ["upgraded", name, old, new]:
+                upgrades[bare(name)] = old, new
+            case ["run", began, ended, installer, user] if installer in (APT, UNATTENDED, OURS):
+                runs.append(Run(number(began), number(ended), installer, user.strip("-")[:32], upgrades))
+                upgrades = {}
+    return runs
+
+
+def is_newer(version: str, other: str) -> bool:
+    """Return whether a version follows another. It is close to the order of dpkg and rpm; the agent has neither."""
+    return _order(version) > _order(other)
+
+
+def _order(version: str) -> list[tuple[int, int, str]]:
+    ranks = {"~": 0, "": 1, "-": 2}  # the empty part is the end
+    parts = re.findall(r"[0-9]+|[^0-9]|$", version if ":" in version else f"0:{version}")
+    return [(ranks.get(part, 3 if part.isalnum() else 4), number(part), part) for part in parts]
 
 
 def bare(package: str) -> str:
@@ -68,16 +112,30 @@ def noted(period: Period, found: Changes, own: Collection[str] = ()) -> Period:
     earlier = period.versions or found.versions
     changed = [name for name in earlier | found.versions if earlier.get(name) != found.versions.get(name)]
     times = {name: found.installed_at.get(name, found.time) for name in changed}
-    later = [LaterChange(kind="package", name=name, at=stamp(times[name])) for name in changed if name not in own]
+    others = [name for name in changed if name not in own and not _is_of_update(period, name, times[name])]
+    later = [LaterChange(kind="package", name=name, at=stamp(times[name])) for name in others]
     later += [one for one in period.package_changes if one.name not in times]
     changed_at = period.changed_at | times
     return replace(period, versions=found.versions, package_changes=later[:MAX_ENTRIES], changed_at=changed_at)
 
 
+def _is_of_update(period: Period, package: str, time: int) -> bool:
+    """Return whether a change is a foreign update, or a package that unattended-upgrades has added for one."""
+    runs = (patch for patch in period.foreign if patch.began <= time <= patch.ended)
+    return any(package in patch.versions or patch.is_unattended for patch in runs)
+
+
+def is_superseded(period: Period, update: SuspectedUpdate) -> bool:
+    """Return whether the target has a newer version than that of an update."""
+    name = bare(update.name)
+    versions = (patch.versions.get(name) for patch in period.installations if patch.id == update.patch_id)
+    return is_newer(period.versions.get(name, ""), next(versions, None) or update.version)
+
+
 def is_installed(period: Period, update: SuspectedUpdate) -> bool:
     """Return whether the target still has the version of an update, as far as is known."""
     name = bare(update.name)
-    for patch in period.patches:
+    for patch in period.installations:
         if patch.id == update.patch_id and name in patch.versions:
             return period.versions.get(name) == patch.versions[name]
     return update.is_installed

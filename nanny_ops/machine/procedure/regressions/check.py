@@ -1,14 +1,16 @@
 """The regression check: compare a target with its good state, and its logs with the days before its patches."""
 
 from dataclasses import replace
+from datetime import datetime
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.interface.plan import RegressionPlan
 from nanny_ops.machine.procedure import sight, target_query
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.health.baseline import BaselineStore
+from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.regressions import changes, events, ledger, opening, states
+from nanny_ops.machine.procedure.regressions import changes, events, foreign, ledger, opening, states
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -62,19 +64,26 @@ def record(context: JobContext) -> None:
     context.remember(regression_check=result)
 
 
-def read_logs(target: Commands, period: Period, unread: list[str], *, may_read: bool) -> tuple[Period, Seen]:
-    """Count the events in the logs and read the later changes, in one call; what fails is added to ``unread``."""
-    queries = [changes.query(period.patches[0].began)]
+def read_logs(
+    target: Commands, period: Period, look: Look, now: datetime, unread: list[str], *, may_read: bool
+) -> tuple[Period, Seen]:
+    """Count the events in the logs and read the later changes; what fails is added to ``unread``."""
+    queries = [changes.query(period.installations[0].began)]
     if may_read:
         queries.append(events.query(period.good_days, period.good_state.before, period.regressions))
     listed, *logs = target_query.run_queries(target, queries)
     seen = Seen(symptoms=[], changes=changes.read(listed))
     if not seen.changes.versions:
         unread.append(changes.UNREAD)
+    counted_days = period.good_days
+    period = foreign.noted(period, seen.changes, look, now)
     if not logs:
         unread.append(LOGS_FORBIDDEN)
         return period, seen
-    found = events.read(period.good_days, logs[0], period.patches)
+    if period.good_days != counted_days:  # the restarts of a foreign update count as little as those of a patch
+        again = events.query(period.good_days, period.good_state.before, period.regressions)
+        logs = target_query.run_queries(target, [again])
+    found = events.read(period.good_days, logs[0], period.installations)
     unread += found.unread
     seen = replace(seen, symptoms=found.symptoms, has_read_logs=found.is_read)
     return replace(period, good_days=found.good_days, unwatched=found.unwatched), seen
@@ -99,7 +108,7 @@ def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, u
     unread += present.unread
     period = replace(period, good_days=events.with_own_work(period.good_days, present.spans))
     may_read = plan.may_read_logs or not period.good_state.is_carried
-    period, seen = read_logs(context.target, period, unread, may_read=may_read)
+    period, seen = read_logs(context.target, period, present.look, context.now(), unread, may_read=may_read)
     seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)
     seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled)
     return ledger.updated(context.target, period, seen, context.now(), unread)

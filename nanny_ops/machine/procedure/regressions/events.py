@@ -48,7 +48,7 @@ def read(days: GoodDays, answer: QueryResult, patches: Sequence[ObservedPatch] =
     logged = reading.read(answer)
     logged = replace(logged, before=faults.out_of_history(logged.before, days.faults))
     logged = replace(logged, since=faults.out_of_recent(logged.since, days.faults))
-    later = [patch.ended for patch in patches if patch.began > days.began]
+    later = [patch.ended for patch in patches if patch.has_updates and patch.began > days.began]
     found = symptoms.symptoms(logged, days.events, later_patches=later)
     is_calm = bool(logged.time) and not any(map(_has_begun_to_fail, found))
     converted = [_to_symptom(one) for one in found]

@@ -15,8 +15,7 @@ def of(earlier: Period, now: int) -> list[Fault]:
     found = list(earlier.good_days.faults)
     for one in earlier.regressions:
         if blame.judge(one).level != "note":
-            # It may have gone on after the last check that has seen it.
-            ended = now if one.is_open else int(max(seconds(one.last_at), *earlier.changed_at.values(), 0))
+            ended = now if one.is_open else earlier.ended_at.get(one.key, int(seconds(one.last_at)))
             failures = one.count_since.bad if one.count_since else 0
             found.append(Fault(began=int(seconds(one.since)), ended=ended, subject=one.subject, failures=failures))
     for _, ended in earlier.downgrades:

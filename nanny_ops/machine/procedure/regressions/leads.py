@@ -5,16 +5,16 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from nanny_ops.diagnosis.sources import decisive_line, error_causes
-from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell, updater_suspects
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
 from nanny_ops.machine.procedure.regressions import neighbours
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
+from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds
-from nanny_ops.machine.procedure.target_query import Commands, Query
+from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.protocol.patch_report import SavedEvidence
 from nanny_ops.protocol.regression import COUNTED, OF_THE_WEB, Regression
 
@@ -43,8 +43,8 @@ class Leads:
     may_be_relayed: bool
 
 
-def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
-    """Return the leads of a symptom; the target is asked for the log of a service or job that has ended."""
+def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
+    """Return the leads of a symptom, with the log of a service or job that has ended. Raises MachineError."""
     regression = symptom.regression
     # The packages of cron itself are not those of its jobs.
     service = regression.subject if regression.subject.startswith(CRON) else regression.service
@@ -57,7 +57,7 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         services, servers = [beside[0].regression.service], [service]  # the proxy only passes it on
     elif symptom.status in NOT_FOUND and not updater_suspects.serve_only_themselves([service]):
         services, servers = services[:-1], [service]  # a web server has no pages of its own
-    clue, last_errors = _own_log(target, good, patch, regression) if seen.may_read_logs else (None, [])
+    clue, last_errors = _own_log(readings, good, patch, regression) if seen.may_read_logs else (None, [])
     logged = _logged(symptom, beside)
     if regression.signal == "job" and last_errors:  # its journal tells which lines each good run has too
         logged = []
@@ -68,7 +68,7 @@ def of(target: Commands, good: Look, patch: ObservedPatch, symptom: Symptom, see
         servers += neighbours.databases(good)
     clue = clue or _as_clue(services, logged, symptom.paths)
     if regression.signal in ("request", "error_line") and symptom.worked_at < patch.ended and seen.may_read_logs:
-        at_start = _start_error(target, good, patch, services)
+        at_start = _start_error(readings, good, patch, services)
         if at_start and (error_causes.is_defect(at_start.line) or not (symptom.errors or beside)):
             clue = at_start
     return Leads(
@@ -112,25 +112,26 @@ def _as_clue(services: Sequence[str], errors: Sequence[str], paths: Sequence[str
 
 
 def _own_log(
-    target: Commands, good: Look, patch: ObservedPatch, symptom: Regression
+    readings: Readings, good: Look, patch: ObservedPatch, symptom: Regression
 ) -> tuple[SavedEvidence | None, list[str]]:
     """Return the decisive line in the journal of a service or job that has ended, and the errors of its last run."""
     service = symptom.service
     if symptom.signal not in ("service", "job", "process") or not service or service.startswith((SUPERVISED, CRON)):
         return None, []
-    (answer,) = target_query.run_queries(target, [_log_query(good, service, patch.began, patch.ended)])
+    since = patch.began if patch.is_foreign else patch.ended  # no health check has read the log of that restart
+    (answer,) = readings.ask("Its log", _log_query(good, service, patch.began, since))
     earlier, _, text = answer.output.partition("\n--\n")
     line = decisive_line.since_change(earlier.splitlines(), text.splitlines())
     clue = SavedEvidence(subject=service, kind="log", text=text, line=line) if line else None
     return clue, decisive_line.last_words(earlier.splitlines(), text.splitlines())
 
 
-def _start_error(target: Commands, good: Look, patch: ObservedPatch, services: Sequence[str]) -> SavedEvidence | None:
+def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> SavedEvidence | None:
     """Return a new error that a service has logged when the patch restarted it; no count has those minutes."""
     if not services or services[0].startswith((SUPERVISED, CONTAINER)):
         return None
     queries = [_log_query(good, services[0], time) for time in (patch.began, patch.ended)]
-    earlier, later = (one.output.partition("\n--\n")[0] for one in target_query.run_queries(target, queries))
+    earlier, later = (one.output.partition("\n--\n")[0] for one in readings.ask("Its log", *queries))
     lines = decisive_line.new_since_start(earlier.splitlines(), later.splitlines()[1:])  # the first may be cut
     line = next(filter(error_causes.is_defect, lines), "") or decisive_line.since_change([], lines)
     return SavedEvidence(subject=services[0], kind="log", text="\n".join(lines), line=line) if line else None

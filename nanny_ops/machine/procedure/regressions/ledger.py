@@ -3,9 +3,11 @@
 from dataclasses import replace
 from datetime import datetime
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.logs import symptoms
-from nanny_ops.machine.procedure.regressions import changes, evidence
+from nanny_ops.machine.procedure.regressions import changes, evidence, neighbours, old_versions
 from nanny_ops.machine.procedure.regressions.period import KEPT, Period
+from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds
 from nanny_ops.machine.procedure.target_query import Commands
@@ -15,13 +17,17 @@ from nanny_ops.protocol.regression import (
     FAILS,
     MAX_ENTRIES,
     OBSERVATION_PERIOD,
+    OF_THE_WEB,
     UNUSED,
     Regression,
     SuspectedUpdate,
 )
+from nanny_ops.protocol.text.plural import counted
 
 #: Symptoms whose evidence one check gathers; further ones wait for the next check.
 MAX_SEARCHES = 10
+#: The ties of packages whose replacement takes effect without a restart of the service.
+_NOT_LOADED = ("called", "script", "server")
 #: Seconds without a failure after which a symptom ends, although no success has shown that; a job may be a monthly one.
 _QUIET = {
     "process": symptoms.QUIET,
@@ -33,16 +39,49 @@ _QUIET = {
 
 def updated(target: Commands, period: Period, seen: Seen, now: datetime, unread: list[str]) -> Period:
     """Return a period after a check; what the target does not answer is added to ``unread``."""
-    period = changes.noted(period, seen.changes)
+    period = _with_restarts(changes.noted(period, seen.changes), seen)
     present = {one.regression.key: one.regression for one in seen.symptoms}
     earlier = {one.key: one for one in period.regressions}
     known = {key: _followed(period, one, present.get(key), seen, now) for key, one in earlier.items()}
     new = [one for one in seen.symptoms if _needs_evidence(one.regression, earlier.get(one.regression.key), seen)]
+    new = [_as_return(period, one, earlier.get(one.regression.key)) for one in new]
     new.sort(key=lambda one: (one.regression.key in earlier, one.regression.signal == "error_line"))
-    known |= {one.key: one for one in _with_evidence(target, period, new, seen, now, unread)}
+    readings, waiting = Readings(target), list[str]()
+    known |= {one.key: one for one in _with_evidence(readings, period, new, seen, now, waiting)}
+    unread += waiting
     ordered = sorted(known.values(), key=lambda one: (not one.is_open, one.is_weak, -seconds(one.last_at)))
-    patches = [patch.seen_in(seen.look) if seen.look else patch for patch in period.patches]
-    return replace(period, regressions=ordered[:MAX_ENTRIES], patches=patches)
+    kept = [old_versions.looked_up(readings, period, one) for one in ordered[:MAX_ENTRIES]]
+    ended_at = {one.key: period.ended_at.get(one.key) or _end_of(period, one) for one in kept if not one.is_open}
+    period = replace(period, regressions=kept, ended_at=ended_at)
+    if seen.look is None or waiting:  # the next check must not take a waiting symptom's service to have worked
+        return period
+    patches, foreign = ([patch.seen_in(seen.look) for patch in some] for some in (period.patches, period.foreign))
+    return replace(period, patches=patches, foreign=foreign, checked_at=seen.look.time)
+
+
+def _end_of(period: Period, ended: Regression) -> int:
+    """Return until when a symptom may have gone on after the last check that has seen it."""
+    replaced = (period.changed_at.get(changes.bare(one.name), 0) for one in ended.suspects if not one.is_installed)
+    return max([int(seconds(ended.last_at)), *replaced])
+
+
+def _started_at(period: Period, known: Regression, seen: Seen) -> int | None:
+    """Return the latest start among the services of a symptom; None for a job, and unless all of them run."""
+    if seen.look is None or known.signal == "job":
+        return None
+    backends = neighbours.backends(period.good_state.before, known.service) if known.signal in OF_THE_WEB else []
+    units = [seen.look.find(name) for name in (known.service, *backends)]
+    starts = [unit.started if unit and unit.pid and unit.is_up else 0 for unit in units]
+    return int(max(starts)) if all(starts) else None
+
+
+def _with_restarts(period: Period, seen: Seen) -> Period:
+    """Return a period in which a version that had kept running counts as replaced only at its service's restart."""
+    changed_at = dict(period.changed_at)
+    for known in period.regressions:
+        for name in (changes.bare(one.name) for one in known.suspects if one.still_runs and known.is_open):
+            changed_at[name] = max(changed_at.get(name, 0), _started_at(period, known, seen) or 0)
+    return replace(period, changed_at=changed_at)
 
 
 def _needs_evidence(present: Regression, known: Regression | None, seen: Seen) -> bool:
@@ -56,27 +95,52 @@ def _needs_evidence(present: Regression, known: Regression | None, seen: Seen) -
     return present.last_at > known.last_at and (not known.is_open or may_have_new_cause or has_worked_between)
 
 
+def _as_return(period: Period, symptom: Symptom, known: Regression | None) -> Symptom:
+    """Date a symptom that is back after a further foreign update of a suspect; no success divides counted crashes."""
+    present = symptom.regression
+    if known is None or known.is_open or present.since > known.last_at:
+        return symptom
+    between = [patch for patch in period.foreign if seconds(known.last_at) < patch.began <= seconds(present.last_at)]
+    if any(changes.bare(one.name) in patch.versions for patch in between for one in known.suspects):
+        return replace(symptom, regression=replace(present, since=present.last_at))
+    return symptom
+
+
 def _followed(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> Regression:
     """Return a regression of an earlier check in its present state; its beginning and its evidence stay."""
     if not known.is_open:
         return known
     if present is not None and present.state == FAILS:
         known = replace(known, text=present.text, last_at=present.last_at, count_since=present.count_since)
-    known = replace(known, suspects=[_as_installed(period, one, seconds(known.last_at)) for one in known.suspects])
+    failed_at, started_at = seconds(known.last_at), _started_at(period, known, seen)
+    known = replace(known, suspects=[_as_installed(period, one, failed_at, started_at) for one in known.suspects])
     return replace(known, state=_state(period, known, present, seen, now))
 
 
-def _as_installed(period: Period, suspect: SuspectedUpdate, failed_at: float) -> SuspectedUpdate:
+def _as_installed(
+    period: Period, suspect: SuspectedUpdate, failed_at: float, started_at: int | None
+) -> SuspectedUpdate:
     """Return a suspect as it is now. A newer version with which the symptom has gone on takes its place."""
-    for patch in period.patches:
+    began = next((patch.began for patch in period.installations if patch.id == suspect.patch_id), 0)
+    # A downgrade may bring the version of an earlier patch back, which has not failed.
+    for patch in (one for one in period.installations if one.began >= began):
         for update in patch.updates:
             if update.name == suspect.name and patch.ended < failed_at and changes.is_installed(period, update):
-                return replace(update, why=suspect.why, has_worked=suspect.has_worked, is_cleared=suspect.is_cleared)
+                successor = replace(update, why=suspect.why, is_cleared=suspect.is_cleared)
+                return replace(successor, has_worked=suspect.has_worked, is_assumed=suspect.is_assumed)
     if changes.is_installed(period, suspect):
-        return replace(suspect, is_installed=True)
+        return replace(suspect, is_installed=True, is_superseded=False, still_runs=False)
     replaced_at = period.changed_at.get(changes.bare(suspect.name), 0)
-    is_downgraded = any(began <= replaced_at <= ended < failed_at for began, ended in period.downgrades)
-    return replace(suspect, is_installed=False, is_cleared=is_downgraded)
+    downgrades = [(began, ended) for began, ended in period.downgrades if began <= replaced_at <= ended]
+    earliest = downgrades[0][0] if downgrades else replaced_at
+    still_runs = suspect.why not in _NOT_LOADED and started_at is not None and started_at < earliest
+    return replace(
+        suspect,
+        is_installed=False,
+        is_superseded=changes.is_superseded(period, suspect),
+        still_runs=still_runs,
+        is_cleared=not still_runs and any(ended < failed_at for _, ended in downgrades),
+    )
 
 
 def _state(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> str:
@@ -105,14 +169,16 @@ def _after_replacement(period: Period, known: Regression) -> str:
 
 
 def _with_evidence(
-    target: Commands, period: Period, new: list[Symptom], seen: Seen, now: datetime, unread: list[str]
+    readings: Readings, period: Period, new: list[Symptom], seen: Seen, now: datetime, unread: list[str]
 ) -> list[Regression]:
     """Return the symptoms that have begun after a patch."""
     observed = [(one, patches) for one in new if (patches := evidence.candidates(period, one, now))]
     found = []
     for symptom, patches in observed[:MAX_SEARCHES]:
-        if regression := evidence.gather(target, period, patches, symptom, seen):
-            found.append(regression)
-        else:
-            unread.append(f"{symptom.regression.text} The updates that it uses could not be read.")
+        try:
+            found.append(evidence.gather(readings, period, patches, symptom, seen))
+        except MachineError as error:
+            unread.append(f"{symptom.regression.text} {error.message}")
+    if rest := observed[MAX_SEARCHES:]:
+        unread.insert(0, f"The next check will look into {counted(len(rest), 'further symptom')}.")
     return found

@@ -1,4 +1,4 @@
-"""Begin or extend a target's observation period with a patch whose updates stay installed."""
+"""Begin or extend a target's observation period with a patch that was not undone."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -13,19 +13,22 @@ from nanny_ops.machine.procedure.health import difference, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.logs.counts import Events
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.regressions import changes, events, faults, states, stops
+from nanny_ops.machine.procedure.regressions import changes, events, faults, foreign, states, stops
 from nanny_ops.machine.procedure.regressions.period import (
     KEPT,
+    OBSERVED,
     GoodDays,
     LeftContainer,
     ObservedPatch,
     Period,
     PeriodStore,
+    running_since_before,
 )
 from nanny_ops.machine.system import atomic_file
+from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.regression import COUNTED, MAX_ENTRIES, SuspectedUpdate
+from nanny_ops.protocol.regression import COUNTED, MAX_ENTRIES, UNATTENDED, RegressionCheck, SuspectedUpdate
 from nanny_ops.protocol.text import clock
 
 #: The probes that only read, and whose result does not depend on the time of day.
@@ -62,7 +65,7 @@ def _counted_before(context: JobContext) -> list[Events]:
 def after_patch(context: JobContext, packages: Sequence[PackageChange]) -> None:
     """Keep the good state and the updates of a patch that stays installed, and report the services that use them."""
     facts = context.journal.facts
-    if facts.watch_after is None or facts.rolled_back is not None:
+    if (facts.watch_after is None and not _is_idle(context)) or facts.rolled_back is not None:
         return
     if facts.out_of_sight or context.is_clone or context.cancelled:
         return
@@ -76,9 +79,17 @@ def after_patch(context: JobContext, packages: Sequence[PackageChange]) -> None:
         if period.patches[-1].id == baseline.order_id:
             context.remember(service_updates=period.patches[-1].users)
         PeriodStore.of(context).write(replace(_with_told(context, period), probes=_probes(context, period)))
+        if _is_idle(context) and period.patches[-1].id == baseline.order_id:
+            context.remember(regression_check=RegressionCheck(patch_ids=[baseline.order_id]))
     except OSError as error:  # the result of the patch matters more
         context.log(error)
         context.notes.append(f"The target is not observed further, since the node cannot write: {error.strerror}.")
+
+
+def _is_idle(context: JobContext) -> bool:
+    """Return whether the job is a patch that has found nothing to install."""
+    is_patch = not context.job.dry_run and context.plan.downgrade is None
+    return is_patch and context.journal.facts.end == StepEnd.NOTHING_TO_DO.value
 
 
 def after_later_check(context: JobContext) -> None:
@@ -102,7 +113,10 @@ def after_later_check(context: JobContext) -> None:
 def extended(
     context: JobContext, earlier: Period | None, baseline: Baseline, packages: Sequence[PackageChange]
 ) -> Period | None:
-    """Return a period with a further patch; one that only takes updates back, or changes nothing, adds none."""
+    """Return a period with a further patch.
+
+    One that only takes updates back adds none. Nor does one that changes nothing, unless others update its target.
+    """
     before = baseline.before
     if not before.time or (earlier and earlier.patches[-1].id == baseline.order_id):
         return earlier
@@ -112,28 +126,65 @@ def extended(
     if earlier is not None:
         earlier = replace(earlier, good_days=events.with_own_work(earlier.good_days, [(patch.began, patch.ended)]))
     own = {changes.bare(one.name) for one in packages}
-    if not (patch.updates or patch.images or patch.applications):
-        if earlier is None or not own:
-            return earlier
-        (answer,) = target_query.run_queries(context.target, [changes.query(patch.began)])
+    if not (patch.has_updates or _is_idle(context) or (earlier and own)):
+        return earlier
+    patch, found = _with_packages(context, baseline, patch, own)
+    if earlier is not None:
+        earlier = foreign.noted(earlier, _without(found, patch), baseline.last or before, context.now(), own)
+    if earlier is not None and own and not patch.has_updates:
         earlier = replace(earlier, downgrades=[*earlier.downgrades, (patch.began, patch.ended)][-MAX_ENTRIES:])
         earlier = replace(earlier, good_days=replace(earlier.good_days, faults=faults.of(earlier, patch.ended)))
-        return changes.noted(earlier, changes.read(answer), own)
+        return changes.noted(earlier, found, own)
     known_faults = faults.of(earlier, patch.began) if earlier else []
-    if earlier and not earlier.is_due(context.now()):
-        earlier = None
     days = GoodDays(patch_id=patch.id, began=patch.began, ended=patch.ended, log_sizes=before.logs, faults=known_faults)
     days = events.with_events(days, faults.out_of_history(_counted_before(context), known_faults))
-    queries = [changes.query(patch.began), uses.query(patch.began, uses.ALL, has_systemd=before.has_systemd)]
-    listed, used = target_query.run_queries(context.target, queries)
-    found = changes.read(listed)
-    versions = {name: version for name, version in found.versions.items() if name in own}
-    patch = replace(patch, versions=versions, users=uses.by_service(used, [one.name for one in patch.updates]))
-    sourced = [replace(one, source=found.sources.get(changes.bare(one.name), "")) for one in patch.updates]
-    patch = replace(patch, updates=sourced)
     good_state = replace(baseline, before=difference.without_quotes(before), last=None)
     period = Period(patches=[patch], good_state=good_state, good_days=days)
-    return changes.noted(_joined(context, earlier, period) if earlier else period, found, own)
+    is_wanted = patch.has_updates or any(run.installer == UNATTENDED for run in found.runs)
+    if earlier is None or not earlier.is_due(context.now()):
+        period = _with_last_week(context, foreign.noted(period, found, baseline.last or before, context.now(), own))
+        return changes.noted(period, found, own) if is_wanted or period.foreign else earlier
+    return changes.noted(_joined(context, earlier, period), found, own) if is_wanted or earlier.foreign else earlier
+
+
+def _with_packages(
+    context: JobContext, baseline: Baseline, patch: ObservedPatch, own: set[str]
+) -> tuple[ObservedPatch, changes.Changes]:
+    """Return a patch with the sources and the users of its updates, and the changes of the last week."""
+    queries = [changes.query(patch.began - int(OBSERVED.total_seconds()))]
+    if patch.has_updates:
+        queries.append(uses.query(patch.began, uses.ALL, has_systemd=baseline.before.has_systemd))
+    listed, *used = target_query.run_queries(context.target, queries)
+    found = changes.read(listed)
+    versions = {name: version for name, version in found.versions.items() if name in own}
+    users = uses.by_service(used[0], [one.name for one in patch.updates]) if used else []
+    sourced = [replace(one, source=found.sources.get(changes.bare(one.name), "")) for one in patch.updates]
+    return replace(patch, versions=versions, users=users, updates=sourced), found
+
+
+def _without(found: changes.Changes, patch: ObservedPatch) -> changes.Changes:
+    """Return the changes without the packages that a patch or its hooks have installed."""
+    times = {name: time for name, time in found.installed_at.items() if not patch.began <= time <= patch.ended}
+    return replace(found, installed_at=times)
+
+
+def _with_last_week(context: JobContext, new: Period) -> Period:
+    """Return a first period whose good days end at an earlier foreign update, if something has begun to fail since."""
+    if not new.foreign:
+        return new
+    first, patch = new.foreign[0], new.patches[0]
+    days = replace(new.good_days, patch_id=first.id, began=first.began, ended=first.ended, events=[], log_sizes={})
+    days = events.with_own_work(days, [(patch.began, patch.ended)])
+    (answer,) = target_query.run_queries(context.target, [events.query(days, new.good_state.before)])
+    counted = events.read(days, answer, new.installations)
+    if counted.good_days.events and not counted.is_calm:
+        known = {one.key for one in counted.good_days.events}  # the log of a recreated container is gone by now
+        sound = [one for one in new.good_days.events if one.key not in known and not one.counts.bad]
+        return replace(new, good_days=events.with_events(counted.good_days, sound))
+    if not counted.is_read:
+        context.notes.append("Its logs could not be compared with the days before the updates of other installers.")
+    # An upgrade by hand may be a part of setting the target up, whose edits would then explain each later symptom.
+    return replace(new, foreign=[one for one in new.foreign if one.is_unattended])
 
 
 def _to_patch(context: JobContext, baseline: Baseline, packages: Sequence[PackageChange]) -> ObservedPatch:
@@ -156,9 +207,7 @@ def _to_patch(context: JobContext, baseline: Baseline, packages: Sequence[Packag
         updates=updates,
         images=baseline.images,
         applications=baseline.applications,
-        not_restarted=[
-            name for name, unit in last.units.items() if unit.pid and unit.is_up and 0 < unit.started < began
-        ],
+        not_restarted=running_since_before(last, began),
         containers={name: LeftContainer(one.id, one.image_id) for name, one in last.containers.items()},
     )
 
@@ -186,10 +235,10 @@ def _joined(context: JobContext, earlier: Period, new: Period) -> Period:
 def _next_good_days(context: JobContext, earlier: Period, new: Period) -> GoodDays | None:
     """Return the days before the new patch; None if something has begun to fail in them, as since the last check."""
     days = earlier.good_days
-    if not any(patch.id == days.patch_id and patch.is_observed(context.now()) for patch in earlier.patches):
+    if not any(patch.id == days.patch_id and patch.is_observed(context.now()) for patch in earlier.installations):
         return new.good_days
     (answer,) = target_query.run_queries(context.target, [events.query(days, new.good_state.before)])
-    if not events.read(days, answer, earlier.patches).is_calm:
+    if not events.read(days, answer, earlier.installations).is_calm:
         return None
     return events.with_events(new.good_days, days.events)
 

@@ -5,21 +5,18 @@ import signal
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from pathlib import Path
 
 from nanny_ops.diagnosis.sources import error_causes
 from nanny_ops.diagnosis.sources.error_causes import Cause
-from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
-from nanny_ops.machine.procedure.health.container import CONTAINER
+from nanny_ops.machine.procedure.health.container import CONTAINER, Container
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions import changes, neighbours
 from nanny_ops.machine.procedure.regressions.leads import NOT_FOUND, Leads
 from nanny_ops.machine.procedure.regressions.period import Period
+from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds, stamp
-from nanny_ops.machine.procedure.target_query import Commands, Query
-from nanny_ops.patch_scripts.assembled import compact
 from nanny_ops.protocol.regression import LaterChange
 
 #: Paths of each kind that are looked at.
@@ -48,8 +45,8 @@ class Surroundings:
     killed_at: int = 0
 
 
-def look_around(target: Commands, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
-    """Ask the target about the files of some services, and about those that their errors name."""
+def look_around(readings: Readings, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
+    """Ask the target about the files of some services, and about those that their errors name. Raises MachineError."""
     containers = [name.removeprefix(CONTAINER) for name in leads.services if name.startswith(CONTAINER)]
     named = list(dict.fromkeys(_PATH.findall(" ".join(leads.errors))))[:MAX_PATHS]
     words = [f"own={path}" for path in own_paths[:MAX_PATHS]]
@@ -57,10 +54,8 @@ def look_around(target: Commands, since: int, leads: Leads, own_paths: Sequence[
         words += [f"container={name}", *(f"mounted={path}" for path in named)]
     if not containers:
         words += [f"named={path}" for path in named]
-    files = (Path(shell.__file__).with_name("docker.sh"), Path(__file__).with_suffix(".sh"))
-    script = compact("".join(file.read_text("ascii") for file in files))
-    query = Query(argv=["sh", "-c", script, "other_causes", str(since), *words], seconds=30, max_output=40_000)
-    (answer,) = target_query.run_queries(target, [query])
+    query = shell.query("../regressions/other_causes", str(since), *words, seconds=30, max_output=40_000)
+    (answer,) = readings.ask("Its files", query)
     found = Surroundings()
     for row in answer.output.splitlines():
         match row[:255].split(" "):
@@ -112,11 +107,16 @@ class Circumstances:
             if is_named or any(changes.configures(path, name) for name in self.leads.services):
                 edited[path] = time
         found = [LaterChange(kind="configuration", name=path, at=stamp(time)) for path, time in edited.items()]
-        found += [one for one in self.period.package_changes if one.name in self.packages]
-        return sorted((one for one in found if self._is_later(seconds(one.at))), key=lambda one: one.at)
+        found = [one for one in found if self._is_later(seconds(one.at))]
+        for one in self.period.package_changes:  # also one that the admin has added along with some updates
+            time = seconds(one.at)
+            if one.name in self.packages and time > self.patched_at and not self.period.was_patching(time):
+                found.append(one)
+        return sorted(found, key=lambda one: one.at)
 
     def _is_later(self, time: float) -> bool:
-        return time > self.patched_at and not self.period.was_patching(time)
+        is_of_update = any(patch.began <= time <= patch.ended for patch in self.period.foreign)
+        return time > self.patched_at and not is_of_update and not self.period.was_patching(time)
 
     def _errors(self) -> Iterator[Cause]:
         if cause := error_causes.in_lines(self.leads.own_errors):
@@ -162,10 +162,12 @@ class Circumstances:
 
     def _containers(self) -> Iterator[Cause]:
         left = self.period.patches[-1].containers
-        for name, container in (self.seen.look.containers if self.seen.look else {}).items():
+        present = self.seen.look.containers if self.seen.look else {}
+        updater = next((f" {name} runs beside it." for name in present if _is_watchtower(present[name])), "")
+        for name, container in present.items():
             if name in self.leads.services and name in left and container.id != left[name].id:
                 if container.image_id != left[name].image_id:
-                    yield Cause(f"{name} has got another image, and not by a patch.")
+                    yield Cause(f"{name} has got another image, and not by a patch.{updater}")
                 else:  # an admin also does that to a container that fails already
                     yield Cause(f"{name} was recreated after the patch.", is_certain=False)
 
@@ -190,3 +192,7 @@ class Circumstances:
             yield error_causes.NO_ANSWER
         if self.symptom.status in NOT_FOUND:
             yield Cause("The page no longer exists.", is_certain=False)
+
+
+def _is_watchtower(container: Container) -> bool:
+    return container.is_up and "watchtower" in container.name

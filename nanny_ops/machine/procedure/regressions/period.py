@@ -18,13 +18,20 @@ from nanny_ops.machine.trust.policy import HOST
 from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.patch_report import Suspect
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.regression import OBSERVATION_PERIOD, LaterChange, Regression, ServiceUpdates, SuspectedUpdate
+from nanny_ops.protocol.regression import (
+    OBSERVATION_PERIOD,
+    UNATTENDED,
+    LaterChange,
+    Regression,
+    ServiceUpdates,
+    SuspectedUpdate,
+)
 
 FOLDER = "observations"
 #: For how long a symptom is followed, and a file that no job writes is kept; a monthly job has run again by then.
 KEPT = timedelta(days=35)
 #: The last daily check may come a day after the period's end, and is the first to see its last hours.
-_OBSERVED = OBSERVATION_PERIOD + timedelta(days=1)
+OBSERVED = OBSERVATION_PERIOD + timedelta(days=1)
 
 
 @dataclass(frozen=True)
@@ -47,7 +54,7 @@ class Fault:
 
 @dataclass(frozen=True, kw_only=True)
 class ObservedPatch:
-    """A patch whose updates have stayed installed."""
+    """A patch whose updates have stayed installed, or the run of another installer."""
 
     id: str
     #: Its end by the node's clock.
@@ -66,6 +73,21 @@ class ObservedPatch:
     not_restarted: list[str] = field(default_factory=list)
     containers: dict[str, LeftContainer] = field(default_factory=dict)
 
+    @property
+    def has_updates(self) -> bool:
+        """Return whether it has changed anything; one that has not only renews the period."""
+        return bool(self.updates or self.images or self.applications)
+
+    @property
+    def is_foreign(self) -> bool:
+        """Return whether somebody else has run it."""
+        return any(one.foreign for one in self.updates)
+
+    @property
+    def is_unattended(self) -> bool:
+        """Return whether unattended-upgrades has run it."""
+        return any(one.foreign and one.foreign.installer == UNATTENDED for one in self.updates)
+
     def seen_in(self, look: Look) -> Self:
         """Return it after a later look at its target."""
         units = (look.find(name) for name in self.not_restarted)
@@ -73,7 +95,12 @@ class ObservedPatch:
 
     def is_observed(self, now: datetime) -> bool:
         """Return whether a new symptom is still put down to it."""
-        return now - self.at <= _OBSERVED
+        return now - self.at <= OBSERVED
+
+
+def running_since_before(look: Look, time: int) -> list[str]:
+    """Return the services whose processes are older than a time."""
+    return [name for name, unit in look.units.items() if unit.pid and unit.is_up and 0 < unit.started < time]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -113,6 +140,17 @@ class Period:
     unwatched: list[str] = field(default_factory=list)
     #: When each downgrade began and ended.
     downgrades: list[tuple[int, int]] = field(default_factory=list)
+    #: The runs of other installers, the oldest first.
+    foreign: list[ObservedPatch] = field(default_factory=list)
+    #: When a check has last read the states, and gathered the evidence on each loss.
+    checked_at: int = 0
+    #: By key, until when each symptom that has ended may have gone on.
+    ended_at: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def installations(self) -> list[ObservedPatch]:
+        """Return the patches and the runs of other installers, the oldest first."""
+        return sorted([*self.patches, *self.foreign], key=lambda patch: patch.began)
 
     @property
     def system(self) -> str:

@@ -3,6 +3,7 @@
 import signal
 
 from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit
@@ -10,14 +11,6 @@ from nanny_ops.machine.procedure.target_query import Commands, Query
 
 #: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
 _LAST_WORDS = 'journalctl -q -o cat -n 2 _PID=1 "UNIT=$1"'
-#: Prints whether the kernel has killed a container for lack of memory, which leaves the exit code of a forced stop; and
-#: whether a user has stopped it, whatever its exit code is. Only the engine's own file tells the latter.
-_HOW_ENDED = (
-    'export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock; '
-    'docker container inspect -f "{{.State.OOMKilled}}" -- "$1"; '
-    'file=$(docker info -f "{{.DockerRootDir}}")/containers/$(docker container inspect -f "{{.Id}}" -- "$1"); '
-    'grep -q "HasBeenManuallyStopped.:true" "$file/config.v2.json" && echo stopped'
-)
 #: The exit codes that ``docker stop`` leaves.
 _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 MAX_ASKED = 20
@@ -53,7 +46,7 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
 def _by_docker(target: Commands, guessed: set[str], ended: list[Container]) -> set[str]:
     """Return the stopped services, after Docker has said how some containers have ended."""
     stopped = set(guessed)
-    queries = [Query(argv=["sh", "-c", _HOW_ENDED, "how_ended", one.id], seconds=15) for one in ended]
+    queries = [shell.query("../regressions/how_ended", one.id, seconds=15, max_output=100) for one in ended]
     for container, answer in zip(ended, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
         if "stopped" in answer.output.splitlines():
             stopped.add(container.name)

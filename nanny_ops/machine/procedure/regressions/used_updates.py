@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis.sources import error_causes
-from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import container_suspects, suspects, updater_suspects, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
@@ -13,7 +12,7 @@ from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.regressions.changes import bare
 from nanny_ops.machine.procedure.regressions.leads import CRON, Leads
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
-from nanny_ops.machine.procedure.target_query import Commands
+from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.protocol.patch_report import SavedEvidence, Suspect
 from nanny_ops.protocol.updater import UPDATER, UPDATER_RAN
 
@@ -38,13 +37,12 @@ class Used:
     paths: list[str]
     #: All packages of those services that have changed since the first patch, whoever has changed them.
     packages: list[str]
-    is_read: bool = True
 
 
-def find(target: Commands, look: Look, patches: Sequence[ObservedPatch], leads: Leads) -> Used:
-    """Return what the services of a symptom use, in at most one call into the target."""
+def find(readings: Readings, look: Look, patches: Sequence[ObservedPatch], leads: Leads) -> Used:
+    """Return what the services of a symptom use, in at most one call into the target. Raises MachineError."""
     versions = {one.name: one.version for patch in patches for one in patch.updates}
-    used = _of_packages(target, look, patches[0].began, versions, leads)
+    used = _of_packages(readings, look, patches[0].began, versions, leads)
     images = [image for patch in reversed(patches) for image in patch.images]
     found = _of_containers(Baseline(order_id="", before=look, packages=versions, images=images), leads)
     has_owner = any(one.why in ("unit", "named") for one in (*found, *used.updates))
@@ -56,7 +54,7 @@ def find(target: Commands, look: Look, patches: Sequence[ObservedPatch], leads: 
     return replace(used, updates=list(closest.values())[: suspects.MAX_SUSPECTS])
 
 
-def _of_packages(target: Commands, look: Look, since: int, versions: Mapping[str, str], leads: Leads) -> Used:
+def _of_packages(readings: Readings, look: Look, since: int, versions: Mapping[str, str], leads: Leads) -> Used:
     units = [name for name in leads.services if not name.startswith((CONTAINER, CRON))]
     jobs = [f"job={word}" for name in leads.services if name.startswith(CRON) for word in _PROGRAM.findall(name)]
     servers = [name for name in leads.servers if not name.startswith(CONTAINER)]
@@ -69,12 +67,12 @@ def _of_packages(target: Commands, look: Look, since: int, versions: Mapping[str
         suspects.query(since, suspects.Trail(units, [], clue)),
         uses.query(since, *units, *jobs, *servers, has_systemd=look.has_systemd),
     ]
-    owners, answer = target_query.run_queries(target, queries)
+    owners, answer = readings.ask("The updates that it uses", *queries)
     found = uses.read(answer)
     updates = ranked(owners.output.splitlines(), found, servers, versions, clue)
     packages = [use.package for use in found if use.user not in servers and not use.is_distant]
     paths = uses.own_paths(answer, [*units, "job"] if leads.services else servers)
-    return Used(updates, paths, packages, is_read=answer.code == 0)
+    return Used(updates, paths, packages)
 
 
 def ranked(

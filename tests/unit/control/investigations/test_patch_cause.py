@@ -6,7 +6,7 @@ from datetime import datetime
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.investigations import patch_cause, trigger
 from nanny_ops.control.orders.store import order_store
-from nanny_ops.protocol.diagnosis import Cause, Diagnosis
+from nanny_ops.protocol.diagnosis import Cause, Diagnosis, PlanStep
 from tests.fakes.simulated_fleet import TEAM
 from tests.fakes.troubled_fleet import TroubledFleet
 
@@ -27,3 +27,9 @@ def test_the_story_keeps_other_causes_and_is_only_for_those_who_ask(database: Da
     assert asked.root_cause.endswith("Also: The disk is full.")
     assert asked.resolution_plan.endswith("\nEnlarge it.")
     assert answer(trigger.SCHEDULE) == answer(trigger.FAILED_PATCH) == OF_RULES
+
+
+def test_a_field_and_no_sentence_says_that_a_regression_is_another_matter() -> None:
+    for is_aside in (True, False):
+        lead = replace(FULL, rule="regression-after-patch", plan=[PlanStep(text="Any words.", is_aside=is_aside)])
+        assert patch_cause._is_about_other_trouble(replace(OF_RULES, causes=[], leads=[lead])) is is_aside

@@ -22,10 +22,13 @@ class Guest(Week):
         self.state, self.file_state, self.last_words, self.system = "active", "enabled", "", "a"
         self.back_at = float("inf")
         self.runs: list[tuple[int, bool]] = []
+        #: The subject that those runs are logged for.
+        self.logged = ("job", JOB, "", JOB)
         self.edits: list[str] = []
         #: The rows that further scripts print, and the start of the service's process.
         self.rows: dict[str, list[str]] = {}
         self.started = 0
+        self.timeouts: set[str] = set()
         self.scripts: list[str] = []
         self._usual, self.play.target.one = self.play.target.one, self._answer
 
@@ -51,7 +54,7 @@ class Guest(Week):
             streak = [time for time in bad if time > last_good]
             times = {"first_bad": min(bad, default=0), "streak_began": min(streak, default=0)}
             counts = Counts(len(good), len(bad), len(bad), len(streak), last_good=last_good, last_bad=last_bad, **times)
-            return [Events("job", JOB, "", JOB, counts)] if runs else []
+            return [Events(*self.logged, counts)] if runs else []
 
         before = [run for run in self.runs if run[0] < began]
         return reading.Reading(counted(before), counted(self.runs[len(before) :]), time=self.now())
@@ -74,4 +77,6 @@ class Guest(Week):
             **self.rows,
         }
         self.scripts += argv[3:4]
+        if self.timeouts.intersection(argv[3:4]):
+            return ended(124)
         return ended(0, "\n".join(rows[argv[3]]).encode()) if argv[3:] and argv[3] in rows else self._usual(argv)

@@ -3,10 +3,12 @@
 import pytest
 
 from nanny_ops.diagnosis import blame
+from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.uses import Use
-from nanny_ops.machine.procedure.regressions import used_updates
+from nanny_ops.machine.procedure.regressions import faults, ledger, used_updates
+from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.protocol.patch_report import SavedEvidence
-from nanny_ops.protocol.regression import FAILS
+from nanny_ops.protocol.regression import FAILS, UNUSED
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
 
 NO_NAS = "curl: (7) Failed to connect to nas port 8080 after 0 ms: Couldn't connect to server"
@@ -159,3 +161,74 @@ def test_an_error_only_ranks_the_updates_that_its_service_uses(line: str, owner:
     used = [Use(APP, "module", "parser", 0), Use(APP, "library", "libssl3", 20)]
     found = used_updates.ranked([f"named {owner}"] if "/usr/" in line else [], used, [], {owner: "2"}, clue)
     assert {one.why for one in found} == ties
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("script", ["evidence", "other_causes", "uses", "owners", "changes"])
+def test_a_failed_reading_blames_nothing_and_is_repeated(guest: Guest, script: str) -> None:
+    fail_with(guest, NO_NAS)
+    guest.timeouts.add(script)
+    result = guest.check()
+    assert result.regressions == []
+    assert JOB in result.unread[-1]
+    guest.timeouts.clear()
+    assert "could not be reached" in guest.judged(JOB).reason
+
+
+def test_the_symptoms_of_one_service_share_a_reading(guest: Guest) -> None:
+    readings = Readings(guest.play.target)
+    guest.scripts.clear()
+    assert readings.ask("", uses.query(0, APP)) == readings.ask("", uses.query(0, APP))
+    assert guest.scripts == ["uses"]
+
+
+def test_symptoms_that_wait_for_the_next_check_are_counted(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ledger, "MAX_SEARCHES", 1)
+    guest.run_job(works=False)
+    guest.state = "failed"
+    assert guest.check().unread == ["The next check will look into 1 further symptom."]
+    assert set(guest.firm()) == {APP, JOB}
+
+
+def test_a_fault_that_has_ended_does_not_grow_with_later_patches(guest: Guest) -> None:
+    for works in (False, True):
+        guest.run_job(works=works)
+        guest.check()
+    guest.after(DAY).patch(other="3", tool="3")
+    guest.check()
+    assert [one.ended for one in faults.of(guest.period(), guest.now())] == [guest.runs[1][0]]
+
+
+@pytest.mark.parametrize(("action", "version", "likely"), [("downgrade", "1", ["other"]), ("upgrade", "3", [])])
+def test_only_a_downgrade_convicts_a_suspect(guest: Guest, action: str, version: str, likely: list) -> None:
+    guest.rows["uses"] = [f"{JOB} called tool 0", f"{JOB} called other 0"]
+    guest.edits = ["source tool tool", "source other other"]
+    guest.patch(tool="2.1", other="2.1")
+    guest.run_job(works=False)
+    guest.check()
+    guest.patch(action, other=version)
+    guest.run_job(works=True)
+    found = guest.judged(JOB)
+    assert [one.name for one in found.likely] == [one.name for one in found.held] == likely
+
+
+def test_a_downgrade_clears_nothing_until_its_service_is_restarted(guest: Guest) -> None:
+    guest.started, guest.logged = guest.now(), ("request", APP, "", "GET /")
+    guest.runs *= 20
+    for _ in range(5):
+        guest.run_job(works=False)
+    guest.check()
+    guest.patch("downgrade", app="1")
+    guest.run_job(works=False)
+    assert [(one.name, one.is_cleared) for one in guest.judged("GET /").held] == [("app", False)]
+    guest.started = guest.after(HOUR).now()
+    assert guest.firm()["GET /"].state == UNUSED
+    guest.run_job(works=False)
+    assert guest.judged("GET /").suspects == []
+
+
+def test_a_service_that_has_not_loaded_an_update_is_not_said_to_have_worked_with_it(guest: Guest) -> None:
+    guest.started, guest.rows["uses"] = guest.now(), [f"{APP} module other 0"]
+    guest.patch(other="3")
+    guest.state = "failed"
+    assert guest.judged(APP) == blame.Blame("note", blame.MAY_HAVE_WORKED)
