@@ -370,7 +370,7 @@ class PatchReport:
     suspects: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
     #: With ``undo_losses``: the updates behind the ports that others use, which are the suspects if a client breaks.
     port_owners: Annotated[list[Suspect], MaxLen(MAX_STEPS)] = field(default_factory=list)
-    #: Of a dry run with ``regression_check``: its result.
+    #: Of a dry run with ``regression_check``: its result. A patch with nothing to do names itself if it is observed.
     regression_check: RegressionCheck | None = None
     #: Of a patch with a health check: the services and jobs that use its updates.
     service_updates: Annotated[list[ServiceUpdates], MaxLen(MAX_STEPS)] = field(default_factory=list)
