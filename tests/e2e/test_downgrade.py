@@ -89,13 +89,13 @@ def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Site]:
             made.close()
 
 
-def succeed(site: Site, line: str, exit_codes: tuple[int, ...] = (0,)) -> str:
-    """Run ``nanny-ops``, which must end with one of these codes, and return its output."""
+def succeed(site: Site, line: str, exit_code: int = 0) -> str:
+    """Run ``nanny-ops``, which must end with that code, and return its output."""
     token = site.operator.headers["Authorization"].removeprefix("Bearer ")
     environ = {"PATH": os.environ["PATH"], "NANNY_URL": site.server.url, "NANNY_TOKEN": token}
     argv = [PROGRAM, *line.split()]
     done = subprocess.run(argv, input="", env=environ, capture_output=True, text=True, timeout=DEADLINE)
-    assert done.returncode in exit_codes, done.stdout + done.stderr
+    assert done.returncode == exit_code, done.stdout + done.stderr
     return done.stdout + done.stderr
 
 
@@ -174,7 +174,7 @@ def test_two_weeks_beside_unattended_upgrades(site: Site) -> None:
     # The first week. The indexes in the snapshot know neither update, and no patch follows the rollback.
     guest.sh(f"{SHOP}rm $REPOSITORY/libtill-perl.deb")
     guest.sh(RELEASE, "3", "die;")
-    assert "rolled back" in succeed(site, f"patch {vmid} --yes", exit_codes=(1,))
+    assert "rolled back" in succeed(site, f"patch {vmid} --yes", exit_code=14)
     assert after_own_updates() == "1.0-1", "neither the harmful revision nor the one between"
     assert "1 update pending" in succeed(site, f"patch {vmid} --dry-run")
     assert pinned_holds() == [("1.0-3", True)]

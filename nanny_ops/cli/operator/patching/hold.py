@@ -289,6 +289,8 @@ def remove(exception: Key, where: Where = "") -> None:
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
+        if ended.pinned or ended.unpinned_on:
+            typer.echo("Its pin in apt goes with the next patch.", err=True)
     else:
         typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))
         if ended.id not in {hold.id for hold in before}:

@@ -49,6 +49,9 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
                 pins = pin_file.write(context.target, content)
             except MachineError as error:
                 context.notes.append(pin_file.failure(error))
+    undone = set(installed).intersection(pins or ())
+    if facts.rolled_back and len(undone) > 1:  # the list of holds has only the suspects among them
+        context.notes.append(f"Until its next patch, its own apt skips all {len(undone)} updates that were undone.")
     context.journal.note_in_memory(pins=pins)
     record = Record(context.directory.parent, context.job.vmid)
     try:
