@@ -23,6 +23,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/boot_loader.sh"
 . "${0%/*}/boot_devices.sh"
 . "${0%/*}/boot_report.sh"
+. "${0%/*}/loaded_code.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/init_scripts.sh"
@@ -276,6 +277,10 @@ list_inventory() {
 }
 package_files() {
     awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed"
+}
+install_times() {
+    # apk records only the time of its last change.
+    sed -n "s/^P:\(.*\)/\1$tab$(stat -c %Y "$records/installed")/p" "$records/installed"
 }
 
 after() {

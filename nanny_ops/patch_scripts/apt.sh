@@ -27,6 +27,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/boot_devices.sh"
 . "${0%/*}/boot_report.sh"
 . "${0%/*}/downloads.sh"
+. "${0%/*}/loaded_code.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/init_scripts.sh"

@@ -8,11 +8,13 @@ FOLDER = Path(__file__).parent
 SHARED = (
     "common.sh", "proxy.sh", "room.sh", "services.sh", "inventory.sh", "versions.sh", "course.sh", "cause.sh", "rpm.sh",
     "profile.sh", "next_boot.sh", "boot_loader.sh", "boot_report.sh", "downloads.sh", "node.sh", "runtime.sh",
-    "init_scripts.sh", "boot_devices.sh", "coverage.sh",
+    "init_scripts.sh", "boot_devices.sh", "coverage.sh", "loaded_code.sh",
 )  # fmt: skip
 PARTS = "apt_*.sh"
 #: Lists the services of a target without systemd; the health check needs it too.
 INIT_SCRIPTS = FOLDER / "init_scripts.sh"
+#: Finds the modules that interpreters have loaded; the search for suspects needs it too.
+LOADED_CODE = FOLDER / "loaded_code.sh"
 #: The line that is replaced by a part; a script that runs from this folder reads the file instead.
 LINE = re.compile(rb'^\. "\$\{0%/\*\}/([a-z_]+)\.sh"\n', re.MULTILINE)
 #: The last line that :func:`next_boot_script` prints; without it, the check was cut off.

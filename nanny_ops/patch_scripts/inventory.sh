@@ -6,8 +6,9 @@
 # A script provides list_inventory, which prints a line for each package with these fields, separated by tabs: name,
 # version, architecture, source name, source version, module stream, origin.
 
-# Whether the mapped files of every process can be read. One that has ended, or is in a nested container, does not count.
+# Whether the code of every process can be read. One that has ended, or is in a nested container, does not count.
 processes_readable() {
+    [ ! -e "$work/code-unread" ] || return 1
     head -c 1 "$root/proc/1/maps" >/dev/null 2>&1 || return 1
     for maps in "$root"/proc/[0-9]*/maps; do
         if { true <"$maps"; } 2>/dev/null; then continue; fi

@@ -24,6 +24,7 @@ lock_words='unable to lock database'
 . "${0%/*}/boot_devices.sh"
 . "${0%/*}/boot_report.sh"
 . "${0%/*}/downloads.sh"
+. "${0%/*}/loaded_code.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/init_scripts.sh"
@@ -258,6 +259,9 @@ list_inventory() {
 }
 package_files() {
     pacman -Ql </dev/null | grep -F -f "$work/stems" | sed "s/ /$tab/"
+}
+install_times() {
+    stat -c "%n$tab%Y" "$database"/local/*/desc | sed 's|-[^-]*-[^-]*/desc\([^/]*\)$|\1|; s|.*/||'
 }
 
 after() {

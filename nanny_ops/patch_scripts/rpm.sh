@@ -40,6 +40,9 @@ list_inventory() {
 package_files() {
     rpm -qa --qf '[%{=NAME}\t%{FILENAMES}\n]' | grep -F -f "$work/stems"
 }
+install_times() {
+    rpm -qa --qf '%{NAME}\t%{INSTALLTIME}\n'
+}
 
 # The older versions, in rpm's notation, of packages that are installed twice but allow only one version. They are left
 # by a transaction that was interrupted between installing the new version and erasing the old one.

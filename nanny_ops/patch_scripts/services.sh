@@ -5,7 +5,8 @@
 # nanny-ops: restart-also
 #
 # A script provides package_files, which prints a package and one of its files on each line, separated by a tab; it may
-# leave out the files that contain no line of $work/stems.
+# leave out the files that contain no line of $work/stems. Its install_times prints each package with the time of its
+# installation.
 
 # Services whose restart would cut off a login, the network, a storage, a cluster, other workloads, or this very job.
 protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local local cron-* apt-daily* unattended-upgrades
@@ -67,15 +68,32 @@ name_processes() {
     done
 }
 
-# Print pid and file for each service of OpenRC whose program or script is newer than its start. An interpreter does not
-# map its script, and the packages of apk restart nothing. The files in other places are the admin's own.
-replaced_scripts() {
-    grep '^service [^ ]* running ' "$work/script-services" | while read -r _ _ _ pid _ _ _ _ stamp command script; do
-        for file in "$command" "$script"; do
-            case $file in /usr/local/*) continue ;; /usr/*) [ -f "$root$file" ] || continue ;; *) continue ;; esac
-            if [ "$(stat -L -c %Z "$root$file")" -gt "$(stat -c %Y "$root$stamp")" ]; then printf '%s\t%s\n' "$pid" "$file"; fi
-        done
-    done 2>/dev/null
+# Print the interpreters of this system for loaded_code. The daemons of Proxmox VE are left out: they start their new code
+# within the old process, so their age tells nothing, and their packages reload them.
+interpreters_to_read() {
+    interpreters | name_processes | awk -F '\t' -v OFS='\t' '
+        FILENAME == ARGV[1] { if (split($0, field, " ") > 10) command[field[4]] = field[10] " " field[11]; next }
+        $2 !~ /^(pve|spiceproxy|pmg)/ { print $1, $1, command[$1] }' "$work/script-services" -
+}
+
+# Print pid and file for the code of interpreters whose file and package are both newer than the process. The file alone
+# would also count a chmod, and the admin's own work. $work/code-unread says that the answer is incomplete.
+replaced_code() {
+    rm -f "$work/code-unread"
+    interpreters_to_read >"$work/interpreters"
+    [ -s "$work/interpreters" ] || return 0
+    install_times >"$work/install-times"
+    updated=$(cut -f 2 "$work/install-times" | sort -n | tail -n 1)
+    if ! loaded_code 120 "${updated:-0}" <"$work/interpreters" >"$work/newer" || [ -z "$updated" ]; then : >"$work/code-unread"; fi
+    [ -s "$work/newer" ] || return 0
+    cut -f 1,3,4 "$work/newer" | while IFS="$tab" read -r pid file started; do
+        if [ -L "$file" ]; then file=$(readlink -f "$file"); elif cd -P "${file%/*}/"; then file=$PWD/${file##*/}; fi
+        printf '%s\t%s\t%s\n' "$pid" "$file" "$started"
+    done >"$work/newer-files"
+    awk -F '\t' "$awk_stem"'{ print stem($2) }' "$work/newer-files" | sort -u >"$work/stems"
+    package_files | awk -F '\t' -v OFS='\t' "$awk_stem"'FILENAME == ARGV[1] { installed[$1] = $2 + 0; next }
+        FILENAME != ARGV[3] { if (installed[$1] > time[stem($2)]) time[stem($2)] = installed[$1]; next }
+        time[stem($2)] > $3 + 0 { print $1, $2 }' "$work/install-times" - "$work/newer-files"
 }
 
 # Write $work/mapped (pid, replaced file), $work/processes (pid, name, kind), and the names to $work/stale.
@@ -84,7 +102,7 @@ find_stale() {
     {
         grep -H -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
             sed -n "s|^.*/proc/\([0-9]*\)/maps:[^/]*\(/.*\) (deleted)\$|\1$tab\2|p"
-        replaced_scripts
+        replaced_code 2>/dev/null
     } | sort -u >"$work/mapped"
     cut -f 1 "$work/mapped" | uniq | name_processes >"$work/processes"
     cut -f 2 "$work/processes" | sort -u >"$work/stale"
@@ -290,6 +308,7 @@ restart_stale() {
 awk_stem='function stem(path) {
     sub(/(\.dpkg-[a-z]+|;[0-9a-f]+)$/, "", path); sub(/^\/usr\//, "/", path)
     if (match(path, /\.so\.[0-9]+\./)) path = substr(path, 1, RSTART + RLENGTH - 2)
+    if (path ~ /^\/share\/java\//) sub(/(-[0-9][^\/]*)?\.jar$/, "", path)
     return path
 }
 '
@@ -318,6 +337,7 @@ report_services() { # true if the upgrade went well enough for restarts
     : >"$work/owners"
     find_stale
     if $restart_services && $1; then restart_stale; fi
+    [ ! -e "$work/code-unread" ] || echo 'The modules of some processes could not be read, so more services may need a restart.'
     if [ -n "$known_inventory" ] && [ -s "$work/stale" ]; then stale_packages >"$work/owners"; fi
     awk -F '\t' '$2 == "failed" { print $1 }' "$work/not-restarted" >"$work/not-back"
     sort -u "$work/stale" "$work/not-back" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { why[$1] = $2; next }

@@ -22,6 +22,7 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/boot_loader.sh"
 . "${0%/*}/boot_devices.sh"
 . "${0%/*}/boot_report.sh"
+. "${0%/*}/loaded_code.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/init_scripts.sh"

@@ -23,6 +23,7 @@ lock_words='system management is locked'
 . "${0%/*}/boot_loader.sh"
 . "${0%/*}/boot_devices.sh"
 . "${0%/*}/boot_report.sh"
+. "${0%/*}/loaded_code.sh"
 . "${0%/*}/services.sh"
 . "${0%/*}/inventory.sh"
 . "${0%/*}/init_scripts.sh"

@@ -7,7 +7,7 @@ from functools import cache
 from pathlib import Path
 
 from nanny_ops.machine.procedure.target_query import Query
-from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact
+from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, LOADED_CODE, compact
 
 #: Which service has which test of its configuration; it is put before the scripts that ask.
 CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
@@ -59,6 +59,8 @@ def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd
     For a target that is known to have systemd the script is shorter, so a VM needs fewer calls.
     """
     text = _text(name)
+    if name == "uses":
+        text = f"{compact(LOADED_CODE.read_text('ascii'))}\n{text}"
     if name in _ASK_INIT:
         text = f"{_init_functions(has_systemd=has_systemd)}\n{text}"
     elif name == "logs/sources":

@@ -3,12 +3,14 @@
 # A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user;
 # or "own", a user, and a file or folder of it that lies outside those of the distribution.
 # Arguments: a time, and then --all, or names of services and NAME=PATH for a program of a job. With dpkg, only the
-# packages that were installed since that time are printed. Follows file_owners.sh.
+# packages that were installed since that time are printed. Follows file_owners.sh and patch_scripts/loaded_code.sh.
+# To the loaded code, which decides on restarts, it adds all else that can do harm: called programs, web roots, dependencies.
 export LC_ALL=C
 cd / || exit
 since=$1
 shift
 processes=$(service_processes)
+interpreted=" $(interpreters | tr '\n' ' ')"
 absolute() { grep -oE '/[A-Za-z0-9_./+@-]+' | grep -vE '^/(dev|proc|sys|run|tmp|var/log)/'; }
 emit() { kind=$1; shift; for found; do [ ! -e "$found" ] || echo "$user $kind $found"; done; }
 
@@ -29,35 +31,29 @@ commands() {
         }
     }' | head -n 80
 }
-# Print the modules of the distribution that some source files import, and the programs that they start.
-imports() {
+# Print some source files for with_loaded_code, and the programs that they start.
+sources() {
     [ $# != 0 ] || return 0
-    head -c 60000 "$@" | awk '
-        function say(language, name) { if (name ~ /^[A-Za-z_\/][A-Za-z0-9_.\/-]*$/ && !seen[language, name]++ && ++count <= 200) print language, name }
-        function quoted(text) { text = substr($0, RSTART + RLENGTH); sub(/["\047 ].*/, "", text); return text }
-        $1 == "from" && $3 == "import" { name = $2; sub(/\..*/, "", name); say("python", name) }
-        $1 == "import" { for (i = 2; i <= NF; i++) { name = $i; sub(/[.,].*/, "", name); say("python", name) } }
-        $1 ~ /^(use|require)$/ && $2 ~ /^[A-Z]/ { name = $2; sub(/[;(].*/, "", name); gsub(/::/, "/", name); say("perl", name) }
-        match($0, /(require|include|from)(_once)?[ (]*["\047]/) { say("file", quoted()) }
-        match($0, /(run|call|output|[Pp]open|system|exec|spawn)(Sync)?\(\[?f?["\047]/) { say("program", quoted()) }' |
-        while read -r language name; do
-            case $name in zoneinfo | pytz | dateutil) emit library /usr/share/zoneinfo/Etc/UTC ;; esac
-            case $language:$name in
-                program:*) follow "$name" called 3 ;;
-                python:*) emit module /usr/lib*/python3*/*-packages/"$name" /usr/lib*/python3*/*-packages/"$name".* ;;
-                perl:*) emit module /usr/share/perl5/"$name.pm" /usr/lib/*/perl5/*/"$name.pm" /usr/*/perl5/vendor_perl/"$name.pm" ;;
-                file:/*) emit module "$name" ;;
-                *) emit module /usr/share/php/"$name" /usr/share/nodejs/"$name" /usr/lib/ruby/vendor_ruby/"$name.rb" \
-                    /usr/share/rubygems-integration/*/gems/*/lib/"$name.rb" ;;
-            esac
-        done
+    emit source "$@"
+    if head -c 60000 "$@" | grep -qE '^[[:space:]]*(from|import) .*(zoneinfo|pytz|dateutil)'; then emit library /usr/share/zoneinfo/Etc/UTC; fi
+    head -c 60000 "$@" | awk 'match($0, /(run|call|output|[Pp]open|system|exec|spawn)(Sync)?\(\[?f?["\047]/) {
+        name = substr($0, RSTART + RLENGTH); sub(/["\047 ].*/, "", name)
+        if (name ~ /^[A-Za-z_\/][A-Za-z0-9_.\/-]*$/ && !seen[name]++ && ++count <= 200) print name
+    }' | while read -r name; do follow "$name" called 3; done
+}
+# Replace the rows of source files and processes by those of the code that they load.
+with_loaded_code() {
+    rows=$(cat)
+    printf '%s\n' "$rows" | awk '$2 != "source"'
+    printf '%s\n' "$rows" | awk '$2 == "source" && !seen[$0]++ { print $1 "\t" $3 }' | loaded_code 30 |
+        awk -F '\t' '$2 != "script" && !seen[$1, $2, $3]++ { print $1, ($2 == "module" ? "module" : "dependency"), $3 }'
 }
 application() { # folder
     case $1 in /opt/?* | /srv/?* | /var/www* | /home/*/?* | /usr/share/?* | /usr/local/lib/?*) ;; *) return 0 ;; esac
     case $followed in *" $1/ "*) return 0 ;; esac
     followed="$followed$1/ "
     emit module "$1"
-    imports $(timeout 2 find "$1/" -xdev -maxdepth 3 \( -name node_modules -o -name vendor -o -name '.?*' \) -prune -o -type f -print |
+    sources $(timeout 2 find "$1/" -xdev -maxdepth 3 \( -name node_modules -o -name vendor -o -name '.?*' \) -prune -o -type f -print |
         head -n 3000 | grep -E '^[A-Za-z0-9_./+@-]+\.(py|php|pl|pm|cgi|rb|js)$' | head -n 60)
 }
 # Print a program, and what a script calls or imports. Being recursive, it keeps its state in its arguments.
@@ -88,7 +84,7 @@ follow() { # word, reason, depth
             for word in $(printf '%s\n' "$first" | sed -n '1s/^#!//p' | commands) $(printf '%s\n' "$first" | sed -n '1s/^#!.*env  *//p' | commands); do
                 follow "$word" runtime 3
             done
-            imports "$1"
+            sources "$1"
             [ ! -f "${1%/bin/*}/pyvenv.cfg" ] || emit module "${1%/bin/*}"
             application "${1%/*}" ;;
     esac
@@ -113,12 +109,13 @@ of_service() {
     for word in $(printf '%s\n' "$definition" | sed -n 's/.*argv\[\]=\(.*\) ; ignore_errors.*/\1/p' | commands); do follow "$word" called 0; done
     case $user in apache* | httpd* | nginx* | lighttpd* | caddy* | php*fpm*)
         # Debian's applications have their root in /var/lib, with links to their code.
-        for root in $(web_roots); do application "$root"; emit module $(readlink -f "$root/index.php"); done ;;
+        for site in $(web_roots); do application "$site"; emit module $(readlink -f "$site/index.php"); done ;;
     esac
     # Only the process tells which script an interpreter runs, if a wrapper or an init script has started it.
     for pid in $(printf '%s\n' "$processes" | awk -v user="$user" '$2 == user && ++count <= 8 { print $1 }'); do
         script=$(tr '\0' '\n' <"/proc/$pid/cmdline" | awk 'NR == 1 && !/(^|\/)(python|perl|php|ruby|node|lua|(ba)?sh)[0-9.]*$/ { exit } NR > 1 && !/^-/ { print; exit }' | absolute)
         [ -z "$script" ] || follow "$script" unit 0
+        case $interpreted in *" $pid "*) echo "$user source $pid" ;; esac
     done
     maps=$(printf '%s\n' "$processes" | awk -v user="$user" '$2 == user && ++count <= 8 { print "/proc/" $1 "/maps" }')
     # shellcheck disable=SC2002
@@ -188,7 +185,7 @@ if [ "${1:-}" = --all ]; then
     for job in $jobs; do echo "job ${job%%=*}"; done
     set -- $(printf '%s\n' "$processes" | awk '$2 !~ /^(systemd-|pve-container@|lxc@|nanny-)|getty/ && !seen[$2]++ && ++count <= 60 { print $2 }') $jobs
 fi
-used=$(files "$@")
+used=$(files "$@" | with_loaded_code)
 printf '%s\n' "$used" | if command -v dpkg-query >/dev/null; then with_dpkg; else with_others; fi
-printf '%s\n' "$used" | awk '$2 != "library" && NF == 3 && ($3 !~ /^\/(usr|lib|bin|sbin|var\/lib)/ || $3 ~ /^\/usr\/local\//) && ++count[$1] <= 20 { print "own", $1, $3 }'
+printf '%s\n' "$used" | awk '$2 !~ /^(library|dependency)$/ && NF == 3 && ($3 !~ /^\/(usr|lib|bin|sbin|var\/lib)/ || $3 ~ /^\/usr\/local\//) && ++count[$1] <= 20 { print "own", $1, $3 }'
 echo end
