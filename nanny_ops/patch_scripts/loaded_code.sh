@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2016,SC3013
+# shellcheck shell=sh
 # The code that interpreters have loaded, which their memory maps do not show. Restarts, CVEs and suspects all ask here.
 #
 # The imports are followed from a process's script through the files themselves, so every package manager is served.
@@ -6,6 +6,7 @@
 
 # Files. awk cannot tell a file from a pipe or folder, so stat examines the candidates first, many in one call.
 # A file without a size is not read, since some of the kernel never end.
+# shellcheck disable=SC2016
 awk_code_files='
 function quote(text) { gsub(/\047/, "?", text); return "\047" text "\047" }
 function output(command,    line, text) {
@@ -53,6 +54,7 @@ function language_of(program) {
 '
 
 # Sources. Each function returns the names that a line imports, each after a blank.
+# shellcheck disable=SC2016
 awk_code_imports='
 function python_imports(line, is_own,    names, count, part, i) {
     if (line ~ /"""/ && gsub(/"""/, "", line) % 2) is_text = !is_text
@@ -120,6 +122,7 @@ function imports_of(file,    line, names, is_own) {
 '
 
 # The search for modules. "search" has the folders of the interpreter in its order, one on each line.
+# shellcheck disable=SC2016
 awk_code_search='
 # Ask for the first file that exists. "rest" is the part of a dotted name of Python that lies below it.
 function want(folders, name, endings, how, rest,    folder, ending, count, kinds, i, j, path, paths) {
@@ -212,6 +215,7 @@ function default_folders(program, venv,    prefix, patterns, pattern, count, pat
 '
 
 # Processes: "word" has the command line, "env" the environment, and "home" the working directory.
+# shellcheck disable=SC2016
 awk_code_processes='
 function ticks(file,    line, field) { getline line <file; close(file); sub(/.*\) /, "", line); split(line, field, " "); return field[20] }
 function listed(paths,    part, count, i, folders) {
@@ -324,7 +328,7 @@ BEGIN {
 
 # Print the processes that may be interpreters, and that see the files of this system rather than those of a container.
 interpreters() {
-    # shellcheck disable=SC2012 # one call serves all processes
+    # shellcheck disable=SC2012,SC3013 # one call serves all processes, and each shell has -ef
     ls -l "${root:-}/proc"/[0-9]*/exe 2>/dev/null |
         sed -n -E 's,.*/([0-9]+)/exe -> .*/((platform-)?python|perl|ruby|node|php|java|jsvc|lua|tclsh|[bd]ash|busybox)[^/]*$,\1,p' |
         while read -r pid; do

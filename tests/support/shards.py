@@ -27,7 +27,7 @@ def _tests(folder: str, *names: str) -> tuple[str, ...]:
 
 SHARDS = (
     Shard("agent-upgrade", commands=("molecule upgrade_from_previous",)),
-    Shard("servers", files=_tests("machines", "real_servers", "php_update"), processes=1),
+    Shard("servers", files=_tests("machines", "real_servers", "php_update", "stale_code"), processes=1),
     Shard(
         "packages",
         files=(

@@ -33,7 +33,8 @@ def to_install(context: JobContext, entries: Sequence[Entry], lost: Iterable[str
 def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     """Return the services that need the old versions, though they have no replaced file open.
 
-    Those are the failed ones, and those whose interpreter has read a module. The script restarts no job among them.
+    Those are the failed ones, and those that may hold what the script cannot see, such as a plug-in or certificates:
+    a downgrade that does not take effect would clear a harmful update. The script restarts no job among them.
     """
     baseline = health_baseline.of_job(context)
     units = [unit for unit in baseline.before.units.values() if unit.is_service] if baseline else []
