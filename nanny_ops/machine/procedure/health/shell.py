@@ -46,7 +46,6 @@ _ASK_INIT = (
     "signs",
     "start",
     "units",
-    "uses",
 )
 
 #: What makes a program of the admin fit to run; the updaters of applications need it too.
@@ -60,8 +59,8 @@ def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd
     """
     text = _text(name)
     if name == "uses":
-        text = f"{compact(LOADED_CODE.read_text('ascii'))}\n{text}"
-    if name in _ASK_INIT:
+        text = _packed(f"{_init_functions(has_systemd=has_systemd)}\n{compact(LOADED_CODE.read_text('ascii'))}\n{text}")
+    elif name in _ASK_INIT:
         text = f"{_init_functions(has_systemd=has_systemd)}\n{text}"
     elif name == "logs/sources":
         text = _packed(text if has_systemd else f"{compact(INIT_SCRIPTS.read_text('ascii'))}\n{text}")
