@@ -55,6 +55,7 @@ def test_hook_that_refuses_one_package_lets_the_others_be_installed(root: Root) 
     root.write("/root/hook", "cat >/dev/null; echo commit your changes; exit 1\n")
     assert root.patch()[:2] == (100, [])
     assert "commit your changes" in root.said
+    assert "a hook of apt has refused nanny-demo-" in root.said
     root.write("/root/hook", "grep -q nanny-demo-tls || exit 0; echo a grave bug is open; exit 10\n")
     root.write("/etc/apt/apt.conf.d/80snapshot", 'DPkg::Pre-Invoke { "echo made >>/root/snapshots"; };\n')
     code, names, notes = root.patch()

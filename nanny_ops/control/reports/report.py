@@ -456,7 +456,7 @@ def _is_outdated(finding: Finding, backed_up: dict[str, datetime]) -> bool:
 
 def _checked(item: ReportTarget) -> ReportItem:
     lines = package_lines(item.security, item.others, item.removed)
-    word = "security updates pending" if item.security else "updates pending" if lines else "no updates"
+    word = "security updates pending" if item.security else "updates pending" if lines else "nothing to install"
     return replace(item_of(item, *lines), status=word, tone="warn" if item.security else "plain" if lines else "ok")
 
 

@@ -59,7 +59,7 @@ def checked(entries: Sequence[Entry]) -> list[ReportItem]:
     groups: dict[str, list[Entry]] = {}
     for entry in filter(_is_plain, found):
         target = entry.target
-        word = "updates pending" if target.security or target.others or target.removed else "no updates"
+        word = "updates pending" if target.security or target.others or target.removed else "nothing to install"
         groups.setdefault(entry.pending_words or word, []).append(entry)
     items = [ReportItem(name=_names(group), status=word) for word, group in groups.items()]
     packages = patched.packages([entry.target for entry in found])
