@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034,SC2154,SC2016
+# shellcheck shell=sh disable=SC2034,SC2154
 # Report what lies outside a patch: the target's own automatic updates, and software whose updates no script checks.
 #
 # Nothing is changed, and neither Podman nor snapd is started. Timers and services are taken from the profile, so
@@ -61,6 +61,7 @@ report_dnf_automatic() (
 )
 
 # awk: whether a command line upgrades without asking, and neither simulates nor only downloads.
+# shellcheck disable=SC2016 # these are awk's
 awk_upgrades='function upgrades(line) {
     line = " " line " "; gsub(/\t/, " ", line)
     if (line ~ / (-[qyuV]*[ds][qyuV]*|--download-?only|--simulate|--dry-run|--just-print|--print-uris) /) return 0
