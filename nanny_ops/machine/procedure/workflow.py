@@ -50,7 +50,7 @@ from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import Next, StepEnd
 from nanny_ops.protocol.logic.way_back import Way
 from nanny_ops.protocol.operation import GOOD, Outcome
-from nanny_ops.protocol.patch_report import MAX_PATHS, PatchReport
+from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, MAX_PATHS, PatchReport
 from nanny_ops.protocol.probe import STATELESS
 
 SCRIPT = "script"
@@ -319,7 +319,9 @@ class Workflow:
         """Do the job's part in the observation period of its target."""
         context = self.context
         if not context.job.dry_run:
-            opening.after_patch(context, updater_results.with_packages(context, packages_or_none(stdout) or ()))
+            packages = updater_results.with_packages(context, packages_or_none(stdout) or ())
+            updates_itself = any(one.code == AUTOMATIC_UPDATES for one in note.read(stdout).cautions)
+            opening.after_patch(context, packages, updates_itself=updates_itself)
         elif context.plan.verifies and context.job.regression_check is None:
             opening.after_later_check(context)
         regression_check.record(context)

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Print the installed packages, apt's upgrades of the last 35 days, and the files in /etc that were written since a time, which is the argument.
+# Print the installed packages, apt's upgrades, and the files in /etc that were written; the latter two since the time in the argument.
 export LC_ALL=C
 now=$(date +%s)
 echo "now $now"
@@ -18,7 +18,7 @@ minutes=$(((now - $1) / 60 + 1))
 timeout 10 find /etc -xdev -name .git -prune -o ! -type d -mmin "-$minutes" -exec stat -c 'edited %Y %n' {} + | sort -r | head -n 300
 find /var/lib/dpkg/info -name '*.list' -mmin "-$minutes" -exec stat -c 'installed %Y %n' {} + | sed 's|/.*/||; s/\(:.*\)\{0,1\}\.list$//'
 # The row of a run follows those of its packages, so that "tail" leaves none without it. Only our own script gives apt-get these options.
-{ gzip -dc /var/log/apt/history.log.1.gz; cat /var/log/apt/history.log; } | tail -c 2000000 | awk -v oldest="$(date -d "@$((now - 35 * 86400))" +%F)" '
+{ gzip -dc /var/log/apt/history.log.1.gz; cat /var/log/apt/history.log; } | tail -c 2000000 | awk -v oldest="$(date -d "@$1" +%F)" '
     function finish(ended) { if (count) print "run", began, ended, installer, user; count = 0 }
     $1 == "Start-Date:" { finish(began); began = $2 "T" $3; installer = "apt"; user = "-" }
     $1 == "Commandline:" && $2 ~ /unattended-upgrades?$/ { installer = "unattended-upgrades" }

@@ -28,7 +28,7 @@ from nanny_ops.machine.system import atomic_file
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
-from nanny_ops.protocol.regression import COUNTED, MAX_ENTRIES, UNATTENDED, RegressionCheck, SuspectedUpdate
+from nanny_ops.protocol.regression import COUNTED, MAX_ENTRIES, RegressionCheck, SuspectedUpdate
 from nanny_ops.protocol.text import clock
 
 #: The probes that only read, and whose result does not depend on the time of day.
@@ -62,7 +62,7 @@ def _counted_before(context: JobContext) -> list[Events]:
         return []
 
 
-def after_patch(context: JobContext, packages: Sequence[PackageChange]) -> None:
+def after_patch(context: JobContext, packages: Sequence[PackageChange], *, updates_itself: bool) -> None:
     """Keep the good state and the updates of a patch that stays installed, and report the services that use them."""
     facts = context.journal.facts
     if (facts.watch_after is None and not _is_idle(context)) or facts.rolled_back is not None:
@@ -73,7 +73,7 @@ def after_patch(context: JobContext, packages: Sequence[PackageChange]) -> None:
     if baseline is None:
         return
     try:
-        period = extended(context, _stored(context), baseline, packages)
+        period = extended(context, _stored(context), baseline, packages, updates_itself=updates_itself)
         if period is None:
             return
         if period.patches[-1].id == baseline.order_id:
@@ -111,7 +111,12 @@ def after_later_check(context: JobContext) -> None:
 
 
 def extended(
-    context: JobContext, earlier: Period | None, baseline: Baseline, packages: Sequence[PackageChange]
+    context: JobContext,
+    earlier: Period | None,
+    baseline: Baseline,
+    packages: Sequence[PackageChange],
+    *,
+    updates_itself: bool = False,
 ) -> Period | None:
     """Return a period with a further patch.
 
@@ -140,7 +145,7 @@ def extended(
     days = events.with_events(days, faults.out_of_history(_counted_before(context), known_faults))
     good_state = replace(baseline, before=difference.without_quotes(before), last=None)
     period = Period(patches=[patch], good_state=good_state, good_days=days)
-    is_wanted = patch.has_updates or any(run.installer == UNATTENDED for run in found.runs)
+    is_wanted = patch.has_updates or updates_itself
     if earlier is None or not earlier.is_due(context.now()):
         period = _with_last_week(context, foreign.noted(period, found, baseline.last or before, context.now(), own))
         return changes.noted(period, found, own) if is_wanted or period.foreign else earlier

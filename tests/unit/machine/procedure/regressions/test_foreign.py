@@ -105,6 +105,15 @@ def test_the_version_that_a_downgrade_brings_back_is_not_blamed(guest: Guest, wa
     assert [one.version for one in guest.judged(JOB).suspects] == (["3"] if was_checked else [])
 
 
+def test_a_guest_that_updates_itself_is_observed_before_its_first_update(guest: Guest) -> None:
+    caution = '{"kind":"warning","code":"automatic_updates","subject":"dnf-automatic","text":"It runs."}'
+    guest.after(20 * DAY).run_job(works=True)
+    guest.after(HOUR).run_patch(list, f"nanny-note {caution}\n")
+    install(guest, "tool", "3", "")
+    guest.run_job(works=False)
+    assert guest.judged(JOB).is_foreign
+
+
 def test_any_other_patch_with_nothing_to_do_is_not(guest: Guest) -> None:
     assert guest.run_patch(list).regression_check is None
     assert [patch.id for patch in guest.period().patches] == ["job-1"]

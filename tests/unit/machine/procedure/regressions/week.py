@@ -34,14 +34,14 @@ class Week:
         context = self.play.context()
         return replace(context, job=replace(context.job, job_id=self.play.job_dir.name, **job))
 
-    def run_patch(self, install: Callable[[], list[dict[str, str]]]) -> PatchReport:
+    def run_patch(self, install: Callable[[], list[dict[str, str]]], notes: str = "") -> PatchReport:
         """Run a patch with a health check; ``install`` stands for its script, and returns the packages."""
 
         def script(on_start: Callable[[], None]) -> RunResult:
             on_start()
             packages = install()
             outcome = Outcome.OK if packages else Outcome.NOTHING_TO_DO
-            return RunResult(outcome, "", ended(0, f"{json.dumps(packages)}\n".encode()))
+            return RunResult(outcome, "", ended(0, f"{notes}{json.dumps(packages)}\n".encode()))
 
         workflow = Workflow(self.context(Plan(probes=self.probes)), script, lambda: None)
         result = workflow.run()
