@@ -52,5 +52,5 @@ package_files() {
     grep -H -F -f "$work/stems" "$database"/info/*.list | sed "s|^[^:]*/\([^/:]*\)\(:[a-z0-9-]*\)\{0,1\}\.list:|\1$tab|"
 }
 install_times() {
-    find "$database/info" -name '*.list' -printf '%f\t%Ts\n' | sed "s/\(:[a-z0-9-]*\)\{0,1\}\.list$tab/$tab/"
+    stat -c "%n$tab%Y" "$database"/info/*.list | sed "s|.*/||; s/\(:[a-z0-9-]*\)\{0,1\}\.list$tab/$tab/"
 }

@@ -41,16 +41,32 @@ read_process() { # pid; sets parent and session
     parent=$2 session=$4
 }
 
+control_group() { # pid
+    sed -n 's/^0::\(..\)/\1/p; s/^[0-9]*:name=systemd://p' "$root/proc/$1/cgroup" 2>/dev/null | tail -n 1
+}
+
+# Whether a process is a script of cron, of a login, or of the service that runs this job. A restart of that service
+# would not renew the script, and might cut it off.
+is_hosted_script() { # pid, service, control group
+    case ${2%.service} in
+        cron | crond | cronie | [df]cron | anacron | atd | ssh | sshd | ssh@* | sshd@* | dropbear) ;;
+        "$2") return 1 ;; # without systemd, services may share a control group
+        *) [ "$3" = "$own_group" ] || return 1 ;;
+    esac
+    # BusyBox is also the daemon of cron.
+    grep -q -x "$1" "$work/interpreter-pids" && ! grep -q -x crond "$root/proc/$1/comm"
+}
+
 # Print pid, name and kind (unit, init, vm or process) of each process on stdin, except those of this job.
 name_processes() {
-    own_space=$(readlink "$root/proc/self/ns/pid") own_session=0 above='' pid=$$
+    own_space=$(readlink "$root/proc/self/ns/pid") own_group=$(control_group $$) own_session=0 above='' pid=$$
     if read_process $$; then own_session=$session; fi
     while [ "$pid" -gt 1 ] && read_process "$pid"; do above="$above $pid " pid=$parent; done
     while read -r pid; do
         # A host sees the processes of its containers too; their files are not its own.
         [ "$(readlink "$root/proc/$pid/ns/pid" 2>/dev/null)" = "$own_space" ] || continue
         if [ "$own_session" != 0 ] && read_process "$pid" && [ "$session" = "$own_session" ]; then continue; fi
-        group=$(sed -n 's/^0::\(..\)/\1/p; s/^[0-9]*:name=systemd://p' "$root/proc/$pid/cgroup" 2>/dev/null | tail -n 1)
+        group=$(control_group "$pid")
         case $pid:$group/ in
             1:*) name=init kind=init ;;
             */nanny-job*) continue ;;
@@ -64,6 +80,10 @@ name_processes() {
                     name=$(tr '\t' ' ' 2>/dev/null <"$root/proc/$pid/comm")
                 fi ;;
         esac
+        if is_hosted_script "$pid" "$name" "$group"; then
+            case $above in *" $pid "*) continue ;; esac
+            name=$(tr '\t' ' ' 2>/dev/null <"$root/proc/$pid/comm") kind=process
+        fi
         [ -z "$name" ] || printf '%s\t%s\t%s\n' "$pid" "$name" "$kind"
     done
 }
@@ -71,7 +91,7 @@ name_processes() {
 # Print the interpreters of this system for loaded_code. The daemons of Proxmox VE are left out: they start their new code
 # within the old process, so their age tells nothing, and their packages reload them.
 interpreters_to_read() {
-    interpreters | name_processes | awk -F '\t' -v OFS='\t' '
+    name_processes <"$work/interpreter-pids" | awk -F '\t' -v OFS='\t' '
         FILENAME == ARGV[1] { if (split($0, field, " ") > 10) command[field[4]] = field[10] " " field[11]; next }
         $2 !~ /^(pve|spiceproxy|pmg)/ { print $1, $1, command[$1] }' "$work/script-services" -
 }
@@ -99,6 +119,7 @@ replaced_code() {
 # Write $work/mapped (pid, replaced file), $work/processes (pid, name, kind), and the names to $work/stale.
 find_stale() {
     { [ -d "$root/run/systemd/system" ] || script_services; } >"$work/script-services"
+    interpreters >"$work/interpreter-pids"
     {
         grep -H -E ' r-xp .* /(usr|bin|sbin|lib|lib64|opt)/.* \(deleted\)$' "$root"/proc/[0-9]*/maps 2>/dev/null |
             sed -n "s|^.*/proc/\([0-9]*\)/maps:[^/]*\(/.*\) (deleted)\$|\1$tab\2|p"

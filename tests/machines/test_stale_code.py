@@ -16,7 +16,7 @@ from tests.machines.conftest import need_machines
 
 pytestmark = pytest.mark.machine
 
-#: The services that load an updated package. All others of SET_UP load none.
+#: The services that load an updated package. Of the others in SET_UP, only the jobs do.
 STALE = {
     "shop": "python3-jinja2",
     "plain": "python3-six",
@@ -27,6 +27,13 @@ STALE = {
     "wiki": "ruby-rack",
     "jobs": "libcommons-lang3-java",
 }
+#: The jobs in progress, and why each is left. The units of cron, ssh and unattended-upgrades are stand-ins.
+LEFT = {
+    "backup.service": "job",
+    "nightly-job": "no_service",
+    "login-job": "no_service",
+    "unattended-upgrades.service": "protected",
+}
 UPDATED = sorted(set(STALE.values()))
 PACKAGES = "needrestart gunicorn python3-flask libhttp-daemon-perl nodejs ruby openjdk-17-jre-headless"
 SET_UP = r"""set -e
@@ -34,7 +41,7 @@ mkdir -p /opt/app; cd /opt/app
 rm /etc/apt/apt.conf.d/99needrestart /etc/dpkg/dpkg.cfg.d/needrestart
 service() {
     printf '[Service]\nWorkingDirectory=/opt/app\nExecStart=%s\n' "$2" >/etc/systemd/system/$1.service
-    systemctl start $1
+    systemctl daemon-reload; systemctl restart $1
     until journalctl -u $1 | grep -q ': ready'; do systemctl is-active $1; sleep 0.2; done
 }
 wait='import time; print("ready", flush=True); time.sleep(9999)'
@@ -63,6 +70,16 @@ service chat 'node chat.js'
 service wiki 'ruby wiki.rb'
 service jobs 'java -cp /usr/share/java/commons-lang3.jar:. App'
 service other-jobs 'java App'
+sed '1i #!/usr/bin/python3' plain.py | tee nightly-job >login-job; chmod +x *-job
+service cron 'timeout 9999 ./nightly-job'
+service ssh 'timeout 9999 ./login-job'
+service unattended-upgrades '/usr/bin/python3 own.py'
+service backup '/usr/bin/python3 own.py'
+printf '[Timer]\nOnActiveSec=1d\n' >/etc/systemd/system/backup.timer; systemctl start backup.timer
+# As Ansible does, a Python that is older than the update runs the patch, in another session.
+mkfifo order result
+printf 'import six, os\nprint("ready", flush=True)\nos.system("setsid -w sh <order >result")\n' >manager.py
+service manager '/usr/bin/python3 manager.py'
 sleep 2  # file times are compared in whole seconds
 dpkg -i $(printf '/srv/debian/%s_*.deb ' "$@")
 systemctl restart restarted
@@ -83,13 +100,15 @@ def test_services_with_updated_modules_are_restarted_and_no_others(tmp_path: Pat
         patch = ["sh", "/root/apt.sh", "--restart-services", "--inventory=none"]
         foreseen = read(machine.run([*patch, "--dry-run"]).stdout)
         used = machine.must(*uses.query(0, *(f"{name}.service" for name in STALE)).argv)
-        done = read(machine.run(patch).stdout)
+        done = read(machine.run(["sh", "-c", 'cd /opt/app; echo "$*" >order; cat result', "sh", *patch]).stdout)
 
     expected = {f"{name}.service": [package] for name, package in STALE.items()}
-    assert {item.name: item.packages for item in foreseen.stale} == expected
+    jobs = {name: ["python3-six"] for name in (*LEFT, "manager.service")}
+    assert {item.name: item.packages for item in foreseen.stale} == expected | jobs
     assert theirs >= {"plain", "tickets", "jobs"}
     assert theirs <= set(STALE)
     assert sorted(done.restarted) == sorted(expected)
-    assert done.stale == []
+    assert {item.name: item.why for item in done.stale} == LEFT
+    assert done.reboot_required is False
     for name, package in STALE.items():
         assert re.search(rf"^{name}\.service \w+ {package} ", used, re.MULTILINE)
