@@ -14,7 +14,7 @@ report_coverage() {
 }
 
 automatic_updates() { # program, how to end it
-    caution automatic_updates "$1" '' "Updates are also installed by $1, without a snapshot or a health check, and in spite of your holds. To end that, $2"
+    caution automatic_updates "$1" '' "Updates are also installed by $1, without a snapshot or a health check, and in spite of holds without a pin. To end that, $2"
 }
 ended_by() { # program, command
     automatic_updates "$1" "run '$2' there as root."

@@ -15,6 +15,7 @@ from nanny_ops.protocol.pins import MAX_PINS
 from nanny_ops.protocol.pve.pending_changes import PendingChanges
 from nanny_ops.protocol.readiness import Check, ReadinessReport, ServiceTrial
 from nanny_ops.protocol.regression import (
+    ForeignUpdate,
     LaterChange,
     Regression,
     RegressionCheck,
@@ -557,12 +558,19 @@ def _restored_check(values: Mapping[str, Any] | None) -> RegressionCheck | None:
 def restored_regression(values: Mapping[str, Any]) -> Regression:
     """Convert the JSON of a regression back; unknown keys are ignored."""
     found = _known(Regression, values)
-    found["suspects"] = [SuspectedUpdate(**_known(SuspectedUpdate, item)) for item in found.get("suspects", ())]
+    found["suspects"] = [_restored_suspect(item) for item in found.get("suspects", ())]
     found["later_changes"] = [LaterChange(**_known(LaterChange, item)) for item in found.get("later_changes", ())]
     for name in ("count_before", "count_since"):
         if found.get(name) is not None:
             found[name] = Tally(**_known(Tally, found[name]))
     return Regression(**found)
+
+
+def _restored_suspect(values: Mapping[str, Any]) -> SuspectedUpdate:
+    found = _known(SuspectedUpdate, values)
+    if found.get("foreign") is not None:
+        found["foreign"] = ForeignUpdate(**_known(ForeignUpdate, found["foreign"]))
+    return SuspectedUpdate(**found)
 
 
 def _restored_update(values: Mapping[str, Any]) -> RecentUpdate:

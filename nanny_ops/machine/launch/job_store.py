@@ -231,7 +231,7 @@ def _shorten_script_job(job: ScriptJob, order: dict[str, Any]) -> None:
         del order["output"]
     if job.images is not None and not job.images.portainer_stacks:
         del order["images"]["portainer_stacks"]
-    for name in ("images", "updaters", "reads_connections", "client", "regression_check"):
+    for name in ("images", "updaters", "reads_connections", "client", "regression_check", "pins"):
         if not order[name]:
             del order[name]
 

@@ -109,7 +109,7 @@ class Circumstances:
         found = [LaterChange(kind="configuration", name=path, at=stamp(time)) for path, time in edited.items()]
         found = [one for one in found if self._is_later(seconds(one.at))]
         for one in self.period.package_changes:  # also one that the admin has added along with some updates
-            time = seconds(one.at)
+            time = int(seconds(one.at))
             if one.name in self.packages and time > self.patched_at and not self.period.was_patching(time):
                 found.append(one)
         return sorted(found, key=lambda one: one.at)
