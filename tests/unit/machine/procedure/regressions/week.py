@@ -56,7 +56,7 @@ class Week:
     def firm(self) -> dict[str, Regression]:
         """Run a check that reads everything, and return its firm regressions by their subjects."""
         result = self.check()
-        assert result.unread == []
+        assert result.unread == [], result.unread
         return {one.subject: one for one in result.regressions if not one.is_weak}
 
     def judged(self, subject: str) -> blame.Blame:
