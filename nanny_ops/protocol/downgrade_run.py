@@ -24,6 +24,7 @@ class DowngradeRequest:
     agent_id: Identifier
     vmid: Annotated[str, MaxLen(64)] | int = ""
     #: Binary or source packages. ``name=version`` means only that version, so that a repeat spares a corrected one.
+    #: That is the version to remove; the one to go back to is refused.
     packages: PackageNames = field(default_factory=list)
     #: Try the named updates or else all, one at a time, and install each again whose downgrade does not help.
     search: bool = False
@@ -84,6 +85,8 @@ class DowngradePlan:
     refusal: str = ""
     #: For a mere list, the downgrade or the search that the target's story offers; empty if that offers neither.
     way_back: str = ""
+    #: The sentences of that offer, with the risk of each option and the suspects that a search leaves out.
+    advice: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -42,7 +42,7 @@ class Machine:
             place=place,
             status=status,
             name=target.guest.name if target.guest else str(target.vmid or agent.hostname),
-            named=naming.in_command(tx, agent.team_id, *place) or naming.of_host(agent.hostname),
+            named=naming.of_target(tx, agent.team_id, place, agent.hostname),
             updates=recent_updates.of(tx, status),
             downgraded=[one.update for one in recent_updates.record_of(status).downgraded],
         )

@@ -14,9 +14,9 @@ from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import hold, options
-from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates, story
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.failure import downgrade_offer, downgrade_search, failure_history, recent_updates, story
 from nanny_ops.control.settings import Settings
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
@@ -24,9 +24,6 @@ from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
-
-#: The updates that one search tries; each costs a snapshot, and two restarts of the services that use it.
-MAX_TRIES = 8
 
 
 @dataclass(frozen=True)
@@ -45,7 +42,8 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
     updates = choices.of(tx, machine, now, allow_vendor=request.allow_vendor)
     listed = DowngradePlan(name=machine.name, updates=updates, symptoms=list(symptoms.known(tx, machine).values()))
     if not (request.packages or request.search):
-        return replace(listed, notes=_next_steps(machine, listed), way_back=_way_back(tx, machine))
+        offer = _offer(tx, machine)
+        return replace(listed, notes=_next_steps(machine, listed), way_back=offer.command, advice=offer.text)
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
@@ -59,19 +57,25 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
     _validate(request)
     _require_free(tx, machine)
     updates = choices.of(tx, machine, now, allow_vendor=request.allow_vendor)
+    warnings = []
     if request.packages:
-        sources = {one.source for one in names.resolve(tx, machine, request, now)}
+        named = names.resolve(tx, machine, request, now)
+        warnings += named.warnings
+        sources = {one.source for one in named.updates}
         updates = [one for one in updates if one.source in sources]
     changed_at = max((one.at for one in recent_updates.record_of(machine.status).downgraded), default=EPOCH)
     progress = Progress(symptoms=symptoms.keys(tx, machine, request), changed_at=changed_at)
     if request.search:
         progress = _resumed(tx, machine, request, progress)
-        updates = _to_try(tx, machine, updates, progress, now)
+        scope = _scope(tx, machine, updates, progress, now)
+        warnings += _search_warnings(updates, scope)
+        updates = [one for one in updates if one.source in scope.tried]
+    else:
+        warnings = [*(text for one in updates if (text := one.reopens())), *warnings]
     progress.waiting = list(dict.fromkeys(one.source for one in updates))
     terms = options.with_defaults(steps.options_for(tx, machine, request, [*updates, *progress.on_trial]), settings)
     spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
     drafts = steps.Drafts(tx, machine, spec, "", now)
-    warnings = [text for one in updates if (text := one.reopens())]
     if updates:
         warnings += drafts.downgrade(updates).spec.warnings
     if progress.symptoms:
@@ -123,10 +127,10 @@ def _is_installed_after(tx: Tx, patch_id: str, at: datetime) -> bool:
     return patch is not None and patch.created_at >= at
 
 
-def _to_try(
+def _scope(
     tx: Tx, machine: Machine, updates: Sequence[DowngradeChoice], progress: Progress, now: datetime
-) -> list[DowngradeChoice]:
-    """Return the updates for a search, but none that a user's hold would keep from coming back. Raises Conflict."""
+) -> downgrade_search.Scope:
+    """Return what a search tries of the updates that no earlier one has tried. Raises Conflict."""
     listing = f"'{downgrade_offer.command(machine.named)}' lists the updates"
     if not progress.symptoms:
         raise Conflict(
@@ -137,12 +141,23 @@ def _to_try(
         )
     key = (machine.agent.id, machine.target.name)
     held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
-    found = [one for one in updates if not one.refusal and one.source not in (*progress.cleared, *progress.skipped)]
-    found = [one for one in found if not any(first_match(package.name, held) for package in one.packages)]
-    if not (found or progress.on_trial):
+    untried = [one for one in updates if one.source not in (*progress.cleared, *progress.skipped)]
+    found = downgrade_search.scope(untried, held, now)
+    if not (found.tried or progress.on_trial):
+        rest = f"{downgrade_search.omission(found.left_out)} {listing}".strip()
         other = f"'nanny-ops investigate {machine.named}' looks for another cause"
-        raise Conflict(f"No update of {machine.name} is left that a search can try. {listing}, and {other}.")
-    return found[:MAX_TRIES]
+        raise Conflict(f"No update of {machine.name} is left that a search can try. {rest}, and {other}.")
+    return found
+
+
+def _search_warnings(updates: Sequence[DowngradeChoice], scope: downgrade_search.Scope) -> list[str]:
+    """Return no warning for each security fix, since a search reaches few of them, and keeps fewer out."""
+    warnings = []
+    if fixes := [one.source for one in updates if one.source in scope.tried and one.reopens()]:
+        warnings.append(f"If the search gets to {join_names(fixes)}, that try may remove a security fix.")
+    if scope.left_out:
+        warnings.append(downgrade_search.omission(scope.left_out))
+    return warnings
 
 
 def _effects(found: Prepared, served: list[str]) -> list[str]:
@@ -154,7 +169,7 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
             f"Nothing is rolled back, so all data stays. {ending.HELD}",
         ]
     if not waiting:
-        return ["None of these updates is installed, so nothing is changed."]
+        return ["None of these updates is installed."]
     if spec.options.protect == "none":
         way_back = "A host has no snapshot, so it is not rolled back if it gets worse."
     elif served:
@@ -167,11 +182,11 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
     return [kept, way_back, ending.HELD]
 
 
-def _way_back(tx: Tx, machine: Machine) -> str:
+def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
+    """Return the offer in the target's story, with its words on options and on the limits of a search."""
     if not failure_history.of(machine.status).is_open:
-        return ""
-    told = story.at(tx, machine.agent.team_id, machine.place).story
-    return told.way_back if told and told.way_back.startswith(downgrade_offer.command(machine.named)) else ""
+        return downgrade_offer.Offer()
+    return story.at(tx, machine.agent.team_id, machine.place).offer
 
 
 def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
@@ -187,4 +202,4 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
         return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
     if listed.symptoms:
         return notes
-    return [*notes, "No check sees a clear fault. Choose an update that the failing service uses."]
+    return [*notes, "No check sees a clear fault. If a service fails, choose an update that it uses."]

@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.guests.store import record_store
 from nanny_ops.protocol.logic import target_key
@@ -18,6 +19,20 @@ def in_command(tx: Tx, team_id: str, scope: str, target: str) -> str:
         return ""
     words = tx.found(("guests with shared VMIDs", team_id), lambda: _instead_of_vmids(tx, team_id))
     return words.get((scope, int(vmid)), vmid)
+
+
+def of_target(tx: Tx, team_id: str, place: tuple[str, str], host_name: str) -> str:
+    """Return the word for a guest or a host; for a host whose name is not its own alone, the id of its agent."""
+    key = target_key.parse(place[1])
+    if not key.is_host:
+        return in_command(tx, team_id, *place)
+    names = tx.found(("names of guests and hosts", team_id), lambda: _names(tx, team_id))
+    return of_host(key.agent_id if names[host_name] > 1 else host_name)
+
+
+def _names(tx: Tx, team_id: str) -> Counter[str]:
+    guests = Counter(guest.name for guest in record_store.names(tx, team_id))
+    return guests + Counter(agent_store.hostnames(tx, team_id))
 
 
 def of_host(name: str) -> str:

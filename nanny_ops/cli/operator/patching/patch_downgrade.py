@@ -32,14 +32,13 @@ COLUMNS: dict[str, Column] = {
 #: The services that a row names.
 NAMED = 4
 _BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
+PACKAGES_HELP = "Binary or source packages, or NAME=VERSION with the version to remove. Without any, list the updates."
 Words = list[str] | None
 
 
 def downgrade(
     target: TargetName,
-    packages: Annotated[
-        Words, typer.Argument(metavar="[PACKAGE]...", help="Binary or source packages; without any, list the updates.")
-    ] = None,
+    packages: Annotated[Words, typer.Argument(metavar="[PACKAGE]", help=PACKAGES_HELP)] = None,
     search: Annotated[bool, typer.Option("--search", help="Try one update at a time until the symptom ends.")] = False,
     probe: Annotated[Words, typer.Option(help="A check that shows the fault, such as a URL; repeatable.")] = None,
     allow_vendor: Annotated[
@@ -101,16 +100,11 @@ def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
     if plan.updates:
         title = f"Recent updates of {plan.name}: suspects first, then those that services use"
         show([_row(one) for one in plan.updates], COLUMNS, as_json=False, title=printable(title))
-    print_lines(plan.notes)
-    if all(one.refusal for one in plan.updates):
-        return
-    command = f"nanny-ops patch downgrade {shlex.join(target)}"
-    if plan.way_back.endswith(" --search"):
-        print_lines([f"To try them in turn: {plan.way_back}"])
-        return
-    print_lines([f"To take one back: {plan.way_back or f'{command} UPDATE'}"])
-    if plan.symptoms:
-        print_lines([f"To try them in turn: {command} --search"])
+    print_lines([*plan.notes, *_BETWEEN_SENTENCES.split(plan.advice)])
+    if plan.way_back:
+        print_lines([f"Next: {plan.way_back}"])
+    elif not all(one.refusal for one in plan.updates):
+        print_lines([f"To take one back: nanny-ops patch downgrade {shlex.join(target)} UPDATE"])
 
 
 def _row(update: DowngradeChoice) -> dict[str, str]:
@@ -141,6 +135,16 @@ def _confirm(plan: DowngradePlan, *, yes: bool) -> None:
         raise typer.Exit(1)
 
 
+def _result(plan: DowngradePlan, ended: DowngradeRun) -> list[str]:
+    """Return the result with the fixes that a search has removed, and without what was printed with the plan."""
+    sources = {one.source for one in ended.downgraded}
+    fixes = [one.reopens() for one in plan.updates if one.source in sources]
+    told = {"", *plan.notes, *plan.warnings}
+    news = [one for one in (*_BETWEEN_SENTENCES.split(ended.reason), *fixes) if one not in told]
+    first, *rest = news or [ended.reason]
+    return [f"{ended.name}: {first}", *rest]
+
+
 def _follow(client: Client, plan: DowngradePlan, placed: DowngradeRun, *, as_json: bool) -> None:
     with patch_wait.report_if_interrupted(f"nanny-ops order show {placed.id}"):
         for _, event in client.watch("orders", placed.id):
@@ -150,6 +154,5 @@ def _follow(client: Client, plan: DowngradePlan, placed: DowngradeRun, *, as_jso
     if as_json:
         show_one(asdict(ended), as_json=True)
     else:
-        sentences = _BETWEEN_SENTENCES.split(f"{ended.name}: {ended.reason}")
-        print_lines(one for one in sentences if one not in plan.notes)  # those were printed with the plan
+        print_lines(_result(plan, ended))
     raise typer.Exit(patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))

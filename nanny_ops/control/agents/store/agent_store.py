@@ -100,6 +100,12 @@ def is_name_taken(tx: Tx, team_id: str, hostname: str) -> bool:
     return bool(tx.connection.execute(select(same.where(agents.c.status != "revoked"))).scalar())
 
 
+def hostnames(tx: Tx, team_id: str) -> list[str]:
+    """Return the host name of each agent of a team that is not revoked."""
+    query = select(agents.c.hostname).where(agents.c.team_id == team_id, agents.c.status != "revoked")
+    return list(tx.connection.execute(query).scalars())
+
+
 def list_teams(tx: Tx) -> list[str]:
     """Return the teams that have agents."""
     return list(tx.connection.execute(select(agents.c.team_id).distinct().order_by(agents.c.team_id)).scalars())

@@ -211,6 +211,13 @@ def open_of_kind(tx: Tx, team_id: str, kind: str) -> list[StoredOrder]:
     return [StoredOrder(**row._mapping) for row in rows]
 
 
+def last_of_kind(tx: Tx, team_id: str, kind: str, limit: int) -> list[StoredOrder]:
+    """Return a team's last orders of a kind, newest first."""
+    chosen = select(operations).where(operations.c.team_id == team_id, operations.c.kind == kind)
+    rows = tx.connection.execute(chosen.order_by(operations.c.created_at.desc()).limit(limit))
+    return [StoredOrder(**row._mapping) for row in rows]
+
+
 def waiting_for_repair(tx: Tx, team_id: str) -> list[StoredOrder]:
     """Return a team's running orders that have reported a wait for a repair, oldest first."""
     chosen = operations.c.status == Status.RUNNING

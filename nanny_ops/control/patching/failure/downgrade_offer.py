@@ -7,19 +7,23 @@ from datetime import datetime
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.fleet.store import patch_status_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import recent_updates
+from nanny_ops.control.patching.failure import downgrade_search, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.control.patching.failure.recent_updates import Downgraded
+from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.diagnosis import foreign_words
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.exclusion import TAG
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.regression import FAILS, Regression
@@ -27,6 +31,9 @@ from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
 #: The signal of a crash. Its node closes that when the suspect goes, since no success can show its end.
 CRASH = "process"
+VENDOR_RISK = "With --allow-vendor the older version may damage that data, so it needs a new snapshot or backup."
+#: The suspects outside a search that get a command of their own.
+MAX_BY_NAME = 2
 
 
 @dataclass(frozen=True)
@@ -35,6 +42,20 @@ class Offer:
 
     text: str = ""
     command: str = ""
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Target:
+    """What the commands of an offer depend on."""
+
+    named: str
+    is_host: bool
+    is_excluded: bool
+    #: The time of its last check. A story has no clock, and each check drops the updates that have expired.
+    seen_at: datetime
+
+    def command(self, *words: str) -> str:
+        return command(self.named, *words, *(["--ignore-exclusion"] if self.is_excluded else []))
 
 
 def command(named: str, *words: str) -> str:
@@ -69,22 +90,24 @@ def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -
     if known.suspects and is_image(known.suspects[0][0]):  # the search would only try innocent packages
         return Offer()
     likely = [one.name for one in known.blame.likely if one.is_installed]
+    suspects = [one.name for one in known.blame.suspects if one.is_installed and not one.foreign]
+    further = of(tx, place, named, likely, known.since, suspects)
     done = _downgraded_since(tx, place, known.since)
     if not done:
-        return of(tx, place, named, likely, known.since)
+        return further
     if known.last_seen_at < done[-1].at or not has_failed_since(symptom, done[-1].at):
         return Offer(
             f"Whether the downgrade of {_sources(done)} has ended this is not known yet; a later check will tell."
         )
     again = reinstall_command(named, [one.update for one in done])
-    further = of(tx, place, named, likely, known.since)
     text = f"The downgrade of {_sources(done)} has not ended this; '{again}' undoes it. {further.text}"
     return Offer(text.strip(), further.command)
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
     """Return the offer for a target that a patch has left broken."""
-    further = of(tx, place, named, [name for name, _ in own.likely], own.damaged_at)
+    suspects = [name for name, _ in own.candidates or own.search.guessed]
+    further = of(tx, place, named, [name for name, _ in own.likely], own.damaged_at, suspects)
     if not (done := _downgraded_since(tx, place, own.damaged_at)):
         return further
     again = reinstall_command(named, [one.update for one in done])
@@ -110,41 +133,94 @@ def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
     return symptom.state == FAILS and last_at >= changed_at.replace(microsecond=0)
 
 
-def of(tx: Tx, place: Place, named: str, likely: Sequence[str], since: datetime = EPOCH) -> Offer:
+def of(
+    tx: Tx, place: Place, named: str, likely: Sequence[str], since: datetime = EPOCH, suspects: Sequence[str] = ()
+) -> Offer:
     """Return the offer for a symptom since some time; without ``likely`` packages that is the search."""
     status = patch_status_store.find(tx, *place)
+    record = recent_updates.record_of(status)
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
-    updates = [one for one in recent_updates.of(tx, status) if is_package(one.source)]
-    tried = recent_updates.record_of(status).tried
-    updates = [one for one in updates if tried.get(one.source, EPOCH) <= since]
+    recent = [one for one in recent_updates.of(tx, status) if is_package(one.source)]
+    updates = [one for one in recent if record.tried.get(one.source, EPOCH) <= since]
     if status is None or not updates or not _is_allowed(tx, status):
         return Offer()
-    seen_at = status.tried_at or EPOCH  # a story has no clock, and each check drops the updates that have expired
-    possible = [one for one in updates if not downgrade.refusal(one.source, [one], seen_at)]
-    search = command(named, "--search")
-    likeliest = next((one for name in likely for one in updates if one.has(name)), None)
-    if likeliest is None:
-        text = f"To find the update and take it back with all data kept, run '{search}'."
-        return Offer(text, search) if possible else Offer()
-    own = _of_suspect(likeliest, named, seen_at)
-    if any(one != likeliest for one in possible):
-        return Offer(f"{own.text} If that update is not the cause, '{search}' tries the others.", own.command)
-    return own
+    seen_at, key = status.tried_at or EPOCH, target_key.parse(status.target)
+    target = _Target(named=named, is_host=key.is_host, is_excluded=_is_excluded(tx, status, seen_at), seen_at=seen_at)
+    names = [*likely, *suspects]
+    suspected = list({one.source: one for name in names for one in updates if one.has(name)}.values())
+    scope = downgrade_search.scope([*suspected, *updates], _holds(tx, status, updates, seen_at), seen_at)
+    left_out = {one.source: scope.left_out[one.source] for one in suspected if one.source in scope.left_out}
+    known = [*recent, *(one.update for one in record.downgraded)]
+    unlisted = [name for name in names if is_package(name) and not downgrade.named(known, [name])]
+    left_out |= dict.fromkeys(unlisted, downgrade_search.NO_DOWNGRADE)
+    if downgrade.named(suspected, likely):
+        found = _with_likely(target, suspected[0], scope.tried, left_out)
+    else:
+        found = _without_likely(target, suspected, scope.tried, left_out)
+    if target.is_excluded and found.command:
+        return _joined(found, Offer("--ignore-exclusion changes the guest although an admin has excluded it."))
+    return found
 
 
-def _of_suspect(update: RecentUpdate, named: str, now: datetime) -> Offer:
-    refusal = downgrade.refusal(update.source, [update], now)
-    line = command(named, update.source)
+def _with_likely(target: _Target, update: RecentUpdate, tried: Sequence[str], left_out: dict[str, str]) -> Offer:
+    own = _of_suspect(update, target)
+    if set(tried) <= {update.source}:
+        return own
+    search = f"If that update is not the cause, '{target.command('--search')}' tries the others."
+    others = {name: why for name, why in left_out.items() if name != update.source}
+    return _joined(own, Offer(search), Offer(downgrade_search.omission(others)))
+
+
+def _without_likely(
+    target: _Target, suspected: Sequence[RecentUpdate], tried: Sequence[str], left_out: dict[str, str]
+) -> Offer:
+    apart = [_of_suspect(one, target) for one in suspected if one.source in left_out]
+    by_name = [one for one in apart if one.command][:MAX_BY_NAME]
+    if left_out and not any(one.source in tried for one in suspected):  # a search would only try innocent updates
+        listing = f"No search can try {join_names(left_out)}; '{command(target.named)}' lists the recent updates."
+        return _joined(Offer(listing), *by_name)
+    if not tried:
+        return Offer()
+    line = target.command("--search")
+    search = Offer(f"To find the update and take it back with all data kept, run '{line}'.", line)
+    return _joined(search, Offer(downgrade_search.omission(left_out)), *by_name)
+
+
+def _joined(*parts: Offer) -> Offer:
+    text = " ".join(one.text for one in parts if one.text)
+    return Offer(text, next((one.command for one in parts if one.command), ""))
+
+
+def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
+    refusal = downgrade.refusal(update.source, [update], target.seen_at)
+    fix = " That removes a security fix." if any(one.security for one in update.packages) else ""
     if refusal is None:
-        fix = " That removes a security fix." if any(one.security for one in update.packages) else ""
+        line = target.command(update.source)
         return Offer(f"To take the update back and keep all data, run '{line}'.{fix}", line)
     if refusal.code == "vendor":
-        line = command(named, update.source, "--allow-vendor")
         risk = f"The update of {update.source} counts as a vendor's release, and may have migrated its data."
-        return Offer(f"{risk} If its maker supports going back, run '{line}'.", line)
+        if target.is_host:
+            return Offer(f"{risk} A host has no snapshot, so it is not downgraded; install the older version by hand.")
+        line = target.command(update.source, "--allow-vendor")
+        return Offer(f"{risk} If its maker supports going back, run '{line}'.{fix} {VENDOR_RISK}", line)
     if refusal.code in {"kernel", "certificates"}:
         return Offer(refusal.text)
     return Offer(f"The previous version of {update.source} is not saved, so it cannot be downgraded.")
+
+
+def _is_excluded(tx: Tx, status: Upkeep, now: datetime) -> bool:
+    team_id, place = status.team_id, (status.scope, target_key.parse(status.target).vmid)
+    guests = tx.found(("maybe excluded", team_id), lambda: selection_store.maybe_excluded(tx, [team_id], TAG))
+    return any((one.scope, str(one.vmid)) == place and left_alone.exclusion_of(one, now) for one in guests)
+
+
+def _holds(tx: Tx, status: Upkeep, updates: Sequence[RecentUpdate], now: datetime) -> list[str]:
+    """Return the patterns that users hold on a target. Lists ask for many, so one query rules most of them out."""
+    anywhere = [one.package for one in hold_store.active(tx, status.team_id, EPOCH)]
+    if not any(downgrade_search.is_held(one, anywhere) for one in updates):
+        return []
+    key = (status.agent_id or "", "host" if target_key.parse(status.target).is_host else status.target)
+    return hold.patterns_by_target(tx, status.team_id, [key], now)[key]
 
 
 def _downgraded_since(tx: Tx, place: Place, since: datetime) -> list[Downgraded]:

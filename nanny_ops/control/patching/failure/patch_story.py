@@ -113,7 +113,7 @@ def _known_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: Failure
         if own.order_id == patch.id and own.search.held:
             return "The suspect is held back already; see 'nanny-ops hold list'.", rest
     elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):
-        named = status_update.guest_in_command(tx, patch) or naming.of_host(failure_history.name_of(tx, patch))
+        named = naming.of_target(tx, patch.team_id, status_update.place(tx, patch), failure_history.name_of(tx, patch))
         return story.repair_step(f"nanny-ops patch {named}"), verdict.without(Outcome.PARTIAL)
     return "", verdict
 

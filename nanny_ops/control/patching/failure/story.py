@@ -1,7 +1,7 @@
 """The story of a guest or a host as it is today. Lists ask too, so it reads no order."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from nanny_ops.control.agents.store import agent_store
@@ -54,6 +54,8 @@ class TargetStory:
     has_suspicion: bool = False
     #: Whether evidence sets one update apart as the cause of its regression or suspicion.
     has_likely_update: bool = False
+    #: The part of its next step that is about a downgrade.
+    offer: downgrade_offer.Offer = field(default_factory=downgrade_offer.Offer)
 
     @property
     def needs_attention(self) -> bool:
@@ -130,7 +132,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 
 def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
     """Return the story of one of a target's regressions."""
-    named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
+    named = naming.of_target(tx, team_id, place, own.name)
     return _with_offer(regression_story.of(own, first, named), downgrade_offer.for_regression(tx, place, named, first))
 
 
@@ -155,22 +157,26 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         if not own.is_open:
             found[place] = SOUND
             continue
-        named = naming.in_command(tx, team_id, *place) or naming.of_host(own.name)
+        named = naming.of_target(tx, team_id, place, own.name)
         held = _with_proofs(own, suspects.own_held(place)) if suspects else []
+        offer = downgrade_offer.Offer()
         story: Story | None
         if own.damage is not None and own.damage.has_outlasted_rollback:
             story = _of_loss(own, own.damage, held, named)
         elif own.damage is not None:
             story = _of_damage(own, own.damage, held, ways[place], place[1], named)
             if not (ways[place].is_taken or own.damage.is_only_doubt):
-                story = _with_offer(story, downgrade_offer.for_damage(tx, place, named, own))
+                offer = downgrade_offer.for_damage(tx, place, named, own)
+                story = _with_offer(story, offer)
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
         elif (first := own.regression if own.is_half_installed else own.first_symptom) and not own.is_hopeless:
+            offer = downgrade_offer.for_regression(tx, place, named, first)
             found[place] = TargetStory(
                 name=own.name,
                 condition=condition.of(own),
-                story=replace(of_regression(tx, team_id, place, own, first), held=held),
+                story=replace(_with_offer(regression_story.of(own, first, named), offer), held=held),
+                offer=offer,
                 failed_at=max(one.found_at for one in own.regressions if one.needs_attention),
                 has_suspicion=not first.is_regression,
                 has_likely_update=bool(first.likely),
@@ -185,6 +191,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             name=own.name,
             condition=condition.of(own),
             story=story,
+            offer=offer,
             failed_at=failed_at,
             unread=" ".join(own.unread),
             note=regression_story.first_note(own),

@@ -15,6 +15,7 @@ from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching import hold
@@ -62,6 +63,7 @@ class Guest:
         monkeypatch.setattr(recent_updates, "inventory", lambda *_: self.installed)
         monkeypatch.setattr(hold, "patterns_by_target", lambda *_: {("pve1", "lxc:100"): self.holds})
         monkeypatch.setattr(regressions, "open_at", lambda *_: [])
+        monkeypatch.setattr(order_store, "last_of_kind", lambda *_: [])
         monkeypatch.setattr(fixes, "reopened", lambda *_: [])
         monkeypatch.setattr(order_service, "draft", self._draft)
 

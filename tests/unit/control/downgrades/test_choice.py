@@ -262,5 +262,7 @@ def test_a_reported_policy_refuses_the_host_only_while_it_is_recent(node: Node) 
 def test_a_plan_drafts_an_order_and_shows_its_warnings_only_if_there_is_work(guest: Guest) -> None:
     guest.symptoms, guest.warnings = {}, ["Its partner is down."]
     guest.install(app="2")
-    assert (guest.prepare("app=3").spec.warnings, guest.orders.by_id) == ([], {})
+    (warning,) = guest.prepare("app=3").spec.warnings
+    assert warning.endswith("shop has app=2.")
+    assert not guest.orders.by_id
     assert "Its partner is down." in guest.prepare("app").spec.warnings

@@ -124,7 +124,7 @@ def test_a_vendors_release_asks_for_a_new_backup_and_the_admins_exceptions_stay(
 
 def test_the_command_names_the_fix_first_and_changes_nothing_unasked(node: Node, command: Command) -> None:
     node.monday("openssl")
-    assert "nanny-ops patch downgrade web1 --search" in command("web1").stdout
+    assert "nanny-ops patch downgrade 100 --search" in command("web1").stdout
     declined = command("web1 libssl3", "n\n")
     assert declined.output.startswith("The downgrade of openssl removes a security fix.\nlibssl3: 2 -> 1")
     assert (declined.exit_code, command("web1 libssl3 --dry-run").exit_code) == (1, 0)

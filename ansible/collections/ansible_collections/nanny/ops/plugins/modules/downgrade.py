@@ -45,6 +45,7 @@ options:
       - Names of binary or source packages. All packages of a source go back together.
       - In a playbook that runs again, write C(NAME=VERSION) with the harmful version.
         A name alone would also take the corrected version back.
+      - Unlike with apt, the version is the one to remove. With the version to go back to, the task fails and says so.
     type: list
     elements: str
   search:
@@ -145,7 +146,7 @@ def work(module, plane):
         chosen = [update for update in plan["updates"] if update["source"] in plan["chosen"]]
         return {**result, "changed": bool(chosen), "diff": {} if options["search"] else _diff(chosen)}
     if not (plan["chosen"] or plan["symptoms"] or options["probes"]):
-        return result
+        return {**result, "msg": " ".join(plan["notes"])}
     return _downgrade(module, plane, body, result)
 
 
@@ -160,6 +161,11 @@ def _downgrade(module, plane, body, result):
     placed, timeout = plane.ask("place downgrade", body=body, key=str(uuid.uuid4())), module.params["wait_timeout"]
     order = wait(lambda: plane.ask("downgrade", order_id=placed["id"]), has_ended, timeout, plane.clock, time.sleep)
     result = {**result, "changed": order["changed"] or not has_ended(order), "downgrade": order}
+    if body.get("search"):  # its plan could not know which updates stay out
+        sources = [update["source"] for update in order["downgraded"]]
+        for update in result["updates"]:
+            if update["source"] in sources and update["security"]:
+                module.warn("The downgrade of %s removes a security fix." % update["source"])
     if not has_ended(order):
         module.fail_json(msg="After %d s the order %s still runs, and it continues." % (timeout, order["id"]), **result)
     if order["outcome"] not in GOOD:
