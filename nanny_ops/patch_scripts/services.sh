@@ -198,6 +198,13 @@ is_job() { # unit
     [ "$(unit_property "$1" UnitFileState)" != enabled ]
 }
 
+# Whether a downgrade is to bring back a service without systemd, whose status fails like that of a stopped one.
+is_to_revive() { # name
+    ${starts_failed:-false} && [ -x "$root/etc/init.d/$1" ] &&
+        awk -v name="$1" '$1 == "service" && $2 == name && $3 ~ /^(crashed|failed|respawning)$/ { found = 1 }
+            END { exit !found }' "$work/script-services"
+}
+
 # Print why a service is not restarted, or nothing.
 why_not_restarted() { # name, kind
     if service_among "$1" "$restart_except"; then
@@ -227,7 +234,7 @@ why_not_restarted() { # name, kind
     else
         case $1 in
             */*) echo no_service ;;
-            *) timeout 30 "$root/etc/init.d/$1" status >/dev/null 2>&1 </dev/null || echo no_service ;;
+            *) timeout 30 "$root/etc/init.d/$1" status >/dev/null 2>&1 </dev/null || is_to_revive "$1" || echo no_service ;;
         esac
     fi
 }
@@ -235,6 +242,8 @@ why_not_restarted() { # name, kind
 # The output goes to a file, since a daemon may keep a pipe open; its own session keeps it alive if this job is ended.
 restart_service() { # name
     if [ -e "$root/run/openrc/softlevel" ]; then # it would take along all that need the service, also the protected ones
+        # OpenRC starts a crashed service whose stop fails only after it has forgotten its state.
+        if is_to_revive "$1"; then timeout 60 rc-service --nodeps "$1" stop || rc-service "$1" zap; fi >/dev/null 2>&1 </dev/null
         set -- setsid rc-service --nodeps "$1" restart
     elif [ ! -d "$root/run/systemd/system" ]; then
         set -- setsid "$root/etc/init.d/$1" restart

@@ -83,6 +83,8 @@ class Story:
     next_step: str = ""
     #: The command that takes a broken guest back, which the next step names too.
     way_back: str = ""
+    #: Whether the summary and the next step are enough, as after a downgrade; a view may fold the rest away.
+    is_brief: bool = False
 
     def gist(self) -> str:
         """Return one sentence for a list: the symptom while that lasts, and else the summary."""

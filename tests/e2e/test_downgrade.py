@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
 import uuid
@@ -135,6 +136,20 @@ def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newe
     succeed(site, f"patch {vmid} --yes")
     assert versions(guest)[1] not in (old, harmful)
     assert guest.sh("read_notes").split() == ["monday", "tuesday"]
+
+
+def test_a_search_waits_for_the_restart_of_a_spared_service_and_its_command_works(site: Site) -> None:
+    vmid = site.post.vmid
+    guest = Guest(site.container(vmid))
+    guest.sh(SHOP.replace("shop.service", "docker-shop.service").replace("--now shop", "--now docker-shop"))
+    succeed(site, f"patch {vmid} --yes")
+    guest.sh("systemctl restart docker-shop")
+    search = f"patch downgrade {vmid} libtill-perl --search --probe http://127.0.0.1:8080/buy --yes"
+
+    result = " ".join(succeed(site, search, exit_code=17).split())
+    assert "not yet in effect: docker-shop.service still runs the newer version" in result
+    succeed(site, re.findall(r"Run 'nanny-ops ([^']+)'", result)[0])
+    assert "The symptom has ended." in succeed(site, search)
 
 
 @pytest.mark.parametrize("site", [2], indirect=True)

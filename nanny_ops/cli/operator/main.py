@@ -117,7 +117,8 @@ EVERYDAY: dict[str, dict[str, str]] = {
     },
     "Patch": {
         "patch GUEST": "Patch one guest now, with a rollback.",
-        "snapshot rollback": "Take a guest back to before its patch.",
+        "patch downgrade": "Take an update back, and keep all data.",
+        "snapshot rollback": "Take a whole guest back; newer data is lost.",
         "reboot GUEST": "Reboot a guest or host.",
         "schedule add": "Patch every week, at night.",
         "hold add PACKAGE": "Keep a package at its version.",

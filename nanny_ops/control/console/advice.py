@@ -36,6 +36,7 @@ GUEST_PLACES = {
     "holds": "/console/guests/{}#holds",
     "patch": "/console/guests/{}/patch",
     "readiness": "/console/release-upgrades/{}",
+    "search": "/console/guests/{}/downgrade?search=true",
     "snapshots": "/console/guests/{}#snapshots",
 }
 #: The first match counts. A pattern allows only the options that its form has too.
@@ -65,6 +66,13 @@ COUNTERPARTS = (
     Counterpart("notification change {}(?: .+)?", "Edit…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification retry {}", "Send again…", "notifications/{}", "admin", "under Notifications"),
     Counterpart("notification test {}", "Send a test…", "notifications/{}", "admin", "under Notifications"),
+    Counterpart(
+        r"patch downgrade (\d+|guest-[0-9a-f-]+) --search(?: --ignore-exclusion)?",
+        "Search for the cause…",
+        _GUEST + "search",
+        "operator",
+        "under “Downgrade” on the guest's page",
+    ),
     Counterpart(
         r"patch downgrade (\d+|guest-[0-9a-f-]+)(?: [\w.+-]+)*",
         "Downgrade…",

@@ -19,7 +19,8 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history, recent_updates
+from nanny_ops.control.patching.failure import downgrade_effect, failure_history, recent_updates
+from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
@@ -89,6 +90,7 @@ class _Course:
         progress.on_trial = [] if report.rolled_back else report.downgraded
         progress.has_changed |= bool(progress.on_trial) or verdict.changed is not False
         progress.needs_reboot = bool(report.reboot_required)
+        progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
         progress.is_worse = verdict.level in DOWN
         source = progress.waiting.pop(0) if self._spec.search else ""
         if progress.on_trial:
@@ -111,10 +113,23 @@ class _Course:
         if self._progress.symptoms:
             self._place("check", self._drafts.check(self._progress.symptoms), "Checking for the symptom.")
         else:
-            self._succeed(ending.unseen(self._machine, self._progress))
+            self._succeed(f"{self._note_restarts()} {ending.unseen(self._machine, self._progress)}".strip())
+
+    def _judged(self) -> list[Downgraded]:
+        """Return the downgrades that a check judges; for a repeated request, the earlier ones of its packages."""
+        done = recent_updates.record_of(self._machine.status).downgraded
+        names = [entry.partition("=")[0] for entry in self._spec.packages]
+        return [one for one in done if one.update in self._progress.on_trial or any(map(one.update.has, names))]
+
+    def _note_restarts(self) -> str:
+        """Record the services that the downgrade waits for, and return the sentences on them; empty without any."""
+        services = downgrade_effect.waiting(self._machine.status, self._judged())
+        self._progress.waits_for = [one.name for one in services]
+        return ending.not_in_effect(self._machine, services) if services else ""
 
     def _after_check(self, check: StoredOrder) -> None:
         progress = self._progress
+        progress.changed_at = max([progress.changed_at, *(one.at for one in self._judged())])
         states = symptoms.read(self._tx, self._machine, check, progress.symptoms, progress.changed_at)
         progress.symptoms = [key for key, state in states.items() if state != "ended"]
         progress.symptom = "stays" if "stays" in states.values() else "unknown"
@@ -127,6 +142,13 @@ class _Course:
         if not progress.symptoms:
             progress.symptom = "ended"
             self._succeed("The symptom has ended." if progress.guilty else "The check shows no symptom.")
+        elif restarts := self._note_restarts():
+            progress.symptom = "unknown"
+            if self._spec.search:
+                self._end(Outcome.UNKNOWN, f"{restarts} Then repeat the search, which goes on from here.")
+            else:
+                check_again = f"Then check with 'nanny-ops patch {self._machine.named} --dry-run'."
+                self._end(Outcome.PARTIAL, f"{restarts} {check_again}")
         elif progress.symptom == "stays":
             self._after_symptom_stays()
         elif self._spec.search and has_looked and self._now < progress.changed_at + PATIENCE:
@@ -151,7 +173,7 @@ class _Course:
 
     def _after_reinstall(self, patch: StoredOrder) -> None:
         progress = self._progress
-        tried = progress.on_trial
+        tried, progress.not_restarted = progress.on_trial, []
         progress.on_trial = [one for one in tried if one in self._machine.downgraded]
         progress.has_changed |= patch_verdict.of(patch).changed is not False
         is_newly_broken = symptoms.needs_repair(self._machine) and symptoms.DAMAGE not in progress.symptoms
@@ -203,6 +225,7 @@ class _Course:
         self._end(outcome, ending.failure(patch, subject))
 
     def _end(self, outcome: Outcome, text: str) -> None:
+        text = f"{text} {ending.until_reboot(self._machine, self._progress)}".strip()
         _finish(self._tx, self._order, self._progress, outcome, text, self._now)
 
 
@@ -216,6 +239,7 @@ def _finish(tx: Tx, order: StoredOrder, progress: Progress, outcome: Outcome, te
         "outcome": outcome.value,
         "reason": reason,
         "symptom": progress.symptom,
+        "waits_for": progress.waits_for,
         "packages": [one.source for one in progress.downgraded],
     }
     parent.emit(tx, order.team_id, order.id, "downgrade.ended", detail, now, name=order.spec.name)

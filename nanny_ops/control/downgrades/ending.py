@@ -5,10 +5,11 @@ from collections.abc import Sequence
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.failure import downgrade_offer
+from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_story
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.plural import counted
 
 HELD = "A downgraded version is held back until there is a newer one."
@@ -47,6 +48,20 @@ def unseen(machine: Machine, progress: Progress) -> str:
     return f"No check can tell whether that has helped, so test it yourself. To undo the downgrade, run '{again}'."
 
 
+def not_in_effect(machine: Machine, services: Sequence[StaleService]) -> str:
+    """Return the result of a downgrade that waits for the restart of some services."""
+    running = downgrade_effect.still_run([one.name for one in services])
+    step = downgrade_effect.restart_step(services, machine.place[1], machine.named)
+    return f"The downgrade is not yet in effect: {running}. {step}"
+
+
+def until_reboot(machine: Machine, progress: Progress) -> str:
+    """Return a sentence on the services with the newer version that the downgrade does not wait for, if any."""
+    if others := [name for name in progress.not_restarted if name not in progress.waits_for]:
+        return f"Until a restart or 'nanny-ops reboot {machine.named}', {downgrade_effect.still_run(others)}."
+    return ""
+
+
 def not_known(check: StoredOrder) -> str:
     """Return why a check has shown neither the symptom nor its end."""
     start = "Whether the symptom has ended is not known yet"
@@ -59,9 +74,7 @@ def stays(machine: Machine, progress: Progress) -> str:
     """Return the result of a downgrade by name that has not ended all symptoms."""
     lines = ["One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."]
     if progress.on_trial:
-        lines.append(
-            f"To undo the downgrade, run '{downgrade_offer.reinstall_command(machine.named, progress.on_trial)}'."
-        )
+        lines.append(downgrade_story.reinstall_step(machine.named, progress.on_trial))
     if machine.updates:
         lines.append(f"'{downgrade_offer.command(machine.named)}' lists the other updates.")
     return " ".join(lines)

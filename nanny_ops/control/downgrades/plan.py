@@ -25,6 +25,11 @@ from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 
+_RESTARTS = (
+    "Services that use these packages are restarted, except those that a patch spares too, such as Docker's engine; "
+    "the result names these."
+)
+
 
 @dataclass(frozen=True)
 class Prepared:
@@ -43,7 +48,8 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
     listed = DowngradePlan(name=machine.name, updates=updates, symptoms=list(symptoms.known(tx, machine).values()))
     if not (request.packages or request.search):
         offer = _offer(tx, machine)
-        return replace(listed, notes=_next_steps(machine, listed), way_back=offer.command, advice=offer.text)
+        advice = f"{offer.state} {offer.text}".strip()
+        return replace(listed, notes=_next_steps(machine, listed), way_back=offer.command, advice=advice)
     try:
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
@@ -165,7 +171,7 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
     if spec.search:
         return [
             f"The search downgrades up to {counted(len(waiting), 'update')}, one at a time, until the symptom ends.",
-            "Each one that does not help is installed again. Both steps restart the services that use it.",
+            f"Each one that does not help is installed again. {_RESTARTS}",
             f"Nothing is rolled back, so all data stays. {ending.HELD}",
         ]
     if not waiting:
@@ -178,7 +184,7 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:
         way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
-    kept = "Data and all other updates stay. The services that use these packages are restarted."
+    kept = f"Data and all other updates stay. {_RESTARTS}"
     return [kept, way_back, ending.HELD]
 
 

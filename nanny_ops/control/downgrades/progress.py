@@ -45,6 +45,9 @@ class Progress:
     changed_at: datetime = EPOCH
     has_changed: bool = False
     needs_reboot: bool = False
+    #: All that its last downgrade has left running with the newer version, and the services that it waits for.
+    not_restarted: list[str] = field(default_factory=list)
+    waits_for: list[str] = field(default_factory=list)
     #: Whether the trial has made the target worse.
     is_worse: bool = False
     is_cancelled: bool = False

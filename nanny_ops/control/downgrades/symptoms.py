@@ -11,6 +11,7 @@ from nanny_ops.control.patching.failure import (
     condition,
     downgrade_offer,
     failure_history,
+    recent_updates,
     regressions,
     repair_check,
     story,
@@ -62,7 +63,9 @@ def as_check(tx: Tx, machine: Machine, spec: PatchSpec, wanted: Collection[str])
     if set(wanted) <= {DAMAGE, PROBES}:
         return spec
     check = spec.regression_check or RegressionOrder()
-    if spec.probes or DAMAGE in wanted:
+    # Only the script sees that a service was restarted by hand.
+    awaits_restart = any(one.waits_for for one in recent_updates.record_of(machine.status).downgraded)
+    if spec.probes or DAMAGE in wanted or awaits_restart:
         return replace(spec, regression_check=check)
     alone = replace(spec, images=None, updaters=None, tries_health_check=False, reads_connections=False)
     return replace(alone, regression_check=replace(check, alone=True))

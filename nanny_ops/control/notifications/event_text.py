@@ -343,6 +343,8 @@ def _downgrade(record: Record) -> Text:
     detail = record["detail"]
     done = f"{join_names(detail['packages'])} downgraded" if detail["packages"] else "nothing downgraded"
     result = {"ended": "; the symptom has ended", "stays": "; the symptom stays"}.get(detail["symptom"], "")
+    if not result and detail.get("waits_for"):
+        result = "; not yet in effect"
     if not result and detail["outcome"] not in GOOD:
         result = f" ({_words(detail['outcome'])})"
     return Text(f"{record['name']}: {done}{result}", [detail["reason"]], f"/console/downgrades/{record['id']}")
@@ -370,7 +372,8 @@ def _undone(record: Record) -> Text:
 def _regression(record: Record, zone: tzinfo | None) -> Text:
     detail = msgspec.convert(record["detail"], news.Detail)
     first, *others = detail.names
-    lines = [*detail.story.facts(), *_BEFORE_CHOICE.split(detail.story.next_step)]
+    facts, steps = detail.story.facts(), _BEFORE_CHOICE.split(detail.story.next_step)
+    lines = [facts[0], *steps, *facts[1:]] if detail.story.is_brief else [*facts, *steps]
     has, have = ("has", "have") if detail.level == "regression" else ("may have", "may have")
     title = f"{first} {has} a regression"
     if others:

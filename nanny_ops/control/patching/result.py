@@ -230,6 +230,7 @@ def _remember(
     if ended.guest_id is not None:  # a late result: the disk that it describes no longer has this VMID
         return
     if ended.request_as(PatchSpec).is_only_regression_check:  # no script has looked for updates
+        recent_updates.remember_restarts(tx, ended)
         observation_progress.after_result(tx, ended, report, now)
         return
     if not is_void:
@@ -239,6 +240,7 @@ def _remember(
     has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
     is_complete = has_looked and changes is not None and package.covers_all_packages(ended)
     status_update.remember(tx, ended, report, now, is_complete=is_complete)
+    recent_updates.remember_restarts(tx, ended)
     recent_updates.remember(tx, ended, report, now)
     pinning.remember(tx, status_update.place(tx, ended), ended.request_as(PatchSpec), report)
     if ended.spec.mode == "apply":

@@ -38,6 +38,9 @@ def fields(row: Mapping[str, Any]) -> dict[str, str]:
     since = f" since {written(condition.since)}" if condition.since else ""
     label = "failure" if story.headlines() else "notes"
     words = condition.state if is_piped() and not condition.needs_attention else condition.words
+    if story.is_brief and not is_piped():
+        details = "\n".join(story.facts()[1:])
+        return {"condition": words + since, label: story.summary, "next step": story.next_step, "details": details}
     return {"condition": words + since, label: "\n".join(story.facts()), "next step": story.next_step}
 
 

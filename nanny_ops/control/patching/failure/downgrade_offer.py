@@ -1,4 +1,4 @@
-"""The downgrade that the story of a target offers, and what that story says after one."""
+"""The downgrade that the story of a target offers; ``downgrade_story`` has the words after one."""
 
 import shlex
 from collections.abc import Sequence
@@ -16,7 +16,6 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import downgrade_search, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
-from nanny_ops.control.patching.failure.recent_updates import Downgraded
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
@@ -42,6 +41,8 @@ class Offer:
 
     text: str = ""
     command: str = ""
+    #: After a downgrade, the sentence with which the story begins; the text is then its only next step.
+    state: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,10 +73,8 @@ def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
 
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    """Return the offer for an open regression; after a downgrade, none until the symptom has shown again."""
+    """Return the offer for an open regression."""
     blame = known.blame
-    if known.symptom.state == FAILS and any(one.still_runs for one in blame.likely or blame.suspects):
-        return Offer("Restart the service: a suspect has been replaced, but its process is older than that.")
     own = Offer() if blame.is_foreign else _for_own_updates(tx, place, named, known)
     if blame.first_foreign is None:
         return own
@@ -86,33 +85,17 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
 
 
 def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    symptom = known.symptom
     if known.suspects and is_image(known.suspects[0][0]):  # the search would only try innocent packages
         return Offer()
     likely = [one.name for one in known.blame.likely if one.is_installed]
     suspects = [one.name for one in known.blame.suspects if one.is_installed and not one.foreign]
-    further = of(tx, place, named, likely, known.since, suspects)
-    done = _downgraded_since(tx, place, known.since)
-    if not done:
-        return further
-    if known.last_seen_at < done[-1].at or not has_failed_since(symptom, done[-1].at):
-        return Offer(
-            f"Whether the downgrade of {_sources(done)} has ended this is not known yet; a later check will tell."
-        )
-    again = reinstall_command(named, [one.update for one in done])
-    text = f"The downgrade of {_sources(done)} has not ended this; '{again}' undoes it. {further.text}"
-    return Offer(text.strip(), further.command)
+    return of(tx, place, named, likely, known.since, suspects)
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
     """Return the offer for a target that a patch has left broken."""
     suspects = [name for name, _ in own.candidates or own.search.guessed]
-    further = of(tx, place, named, [name for name, _ in own.likely], own.damaged_at, suspects)
-    if not (done := _downgraded_since(tx, place, own.damaged_at)):
-        return further
-    again = reinstall_command(named, [one.update for one in done])
-    text = f"No check has shown it working since the downgrade of {_sources(done)}; '{again}' undoes that."
-    return Offer(f"{text} {further.text}".strip(), further.command)
+    return of(tx, place, named, [name for name, _ in own.likely], own.damaged_at, suspects)
 
 
 def ended(own: FailureHistory) -> str:
@@ -221,15 +204,6 @@ def _holds(tx: Tx, status: Upkeep, updates: Sequence[RecentUpdate], now: datetim
         return []
     key = (status.agent_id or "", "host" if target_key.parse(status.target).is_host else status.target)
     return hold.patterns_by_target(tx, status.team_id, [key], now)[key]
-
-
-def _downgraded_since(tx: Tx, place: Place, since: datetime) -> list[Downgraded]:
-    found = recent_updates.record_of(patch_status_store.find(tx, *place)).downgraded
-    return [one for one in found if one.at >= since and is_package(one.update.source)]
-
-
-def _sources(done: Sequence[Downgraded]) -> str:
-    return join_names(one.update.source for one in done)
 
 
 def _is_allowed(tx: Tx, status: Upkeep) -> bool:

@@ -19,7 +19,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import downgrade_effect, failure_history
+from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
@@ -28,14 +29,6 @@ from nanny_ops.protocol.patch_report import PatchReport, restored
 
 #: The key in the body of a patch status.
 KEY = "downgrades"
-
-
-@dataclass(frozen=True)
-class Downgraded:
-    """An update whose previous versions are installed again."""
-
-    update: RecentUpdate
-    at: datetime
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,7 +96,16 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     at = patch_downgrade.ended_at(order, now)
     again = {one.source for one in report.downgraded}
     earlier = [one for one in _still_downgraded(tx, status, record) if one.update.source not in again]
-    _put(tx, status, replace(record, downgraded=[*earlier, *(Downgraded(one, at) for one in report.downgraded)]))
+    _put(tx, status, replace(record, downgraded=[*earlier, *downgrade_effect.of_report(status, report, at)]))
+
+
+def remember_restarts(tx: Tx, order: StoredOrder) -> None:
+    """Store which downgrades had taken effect before a patch or a check, whose symptoms are then judged by that."""
+    status = patch_status_store.find(tx, *status_update.place(tx, order))
+    record = record_of(status)
+    if status is not None and any(one.waits_for for one in record.downgraded):
+        done = [downgrade_effect.after_check(status, one, order.created_at) for one in record.downgraded]
+        _put(tx, status, replace(record, downgraded=sorted(done, key=lambda one: one.at)))
 
 
 def remember_search(tx: Tx, place: Place, order_id: str) -> None:

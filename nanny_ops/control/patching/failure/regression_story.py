@@ -28,8 +28,6 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     elif first.blame.is_foreign:
         start = "It was patched without the health check of nanny-ops, and has"
     summary = f"{start} {fault}, first seen {first.since:{_TIME}}."
-    if first.downgraded_at:
-        summary += f" The fault has shown again after the downgrade of {first.downgraded_at:{_TIME}}."
     return Story(
         order_id="" if first.blame.is_foreign else symptom.patch_id,
         summary=summary,
@@ -120,7 +118,7 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
     if known.is_out_of_sight:
         yield f"Its node no longer knows this symptom, which a check has last seen at {known.last_seen_at:{_TIME}}."
     elif known.symptom.state == UNUSED:
-        yield "A suspect has been replaced, but no client or job has tried it since."
+        yield "No client or job has used that function since the suspected update was replaced."
     if lasting := [version for version in known.held if version not in known.held_once]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:

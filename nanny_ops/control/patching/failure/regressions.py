@@ -10,7 +10,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates
+from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
@@ -160,7 +160,8 @@ def _is_of_downgrade(tx: Tx, check: StoredOrder) -> bool:
 def _after_downgrade(tx: Tx, check: StoredOrder, known: KnownRegression) -> KnownRegression:
     """Make a symptom news again at its first failure after a downgrade, since the admin takes it to be over."""
     done = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).downgraded
-    if not done or done[-1].at <= (known.downgraded_at or known.found_at):
+    known = replace(known, symptom=downgrade_effect.corrected(known.symptom, done))
+    if not done or done[-1].waits_for or done[-1].at <= (known.downgraded_at or known.found_at):
         return known
     if not downgrade_offer.has_failed_since(known.symptom, done[-1].at):
         return known

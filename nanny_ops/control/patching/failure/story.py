@@ -12,6 +12,7 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import (
     condition,
     downgrade_offer,
+    downgrade_story,
     failure_history,
     held_versions,
     recent_updates,
@@ -133,7 +134,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
     """Return the story of one of a target's regressions."""
     named = naming.of_target(tx, team_id, place, own.name)
-    return _with_offer(regression_story.of(own, first, named), downgrade_offer.for_regression(tx, place, named, first))
+    return _with_offer(regression_story.of(own, first, named), downgrade_story.for_regression(tx, place, named, first))
 
 
 def search_by_hand(named: str) -> str:
@@ -166,12 +167,12 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
         elif own.damage is not None:
             story = _of_damage(own, own.damage, held, ways[place], place[1], named)
             if not (ways[place].is_taken or own.damage.is_only_doubt):
-                offer = downgrade_offer.for_damage(tx, place, named, own)
+                offer = downgrade_story.for_damage(tx, place, named, own)
                 story = _with_offer(story, offer)
         elif own.loss is not None:
             story = _of_loss(own, own.loss, held, named)
         elif (first := own.regression if own.is_half_installed else own.first_symptom) and not own.is_hopeless:
-            offer = downgrade_offer.for_regression(tx, place, named, first)
+            offer = downgrade_story.for_regression(tx, place, named, first)
             found[place] = TargetStory(
                 name=own.name,
                 condition=condition.of(own),
@@ -203,6 +204,10 @@ def _with_offer(story: Story, found: downgrade_offer.Offer) -> Story:
     """Put the downgrade before the other steps, since it discards no data."""
     if not found.text:
         return story
+    if found.state:
+        notes = [line for line in (story.summary, *story.notes, story.next_step) if line]
+        brief = replace(story, summary=found.state, notes=notes, is_brief=True)
+        return replace(brief, next_step=found.text, way_back=found.command)
     between = " Otherwise: " if found.command and story.way_back else " "
     return replace(story, next_step=found.text + between + story.next_step, way_back=found.command or story.way_back)
 
@@ -262,7 +267,8 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
     is_last = harm is not None and harm.order_id == own.order_id
     if not (held or is_last or own.is_hopeless or own.is_half_installed):
         return None
-    story = Story(summary=downgrade_offer.ended(own), cause=_cause(own), held=held)
+    ended = downgrade_offer.ended(own)
+    story = Story(summary=ended, cause=_cause(own), held=held, is_brief=bool(ended))
     if harm is not None:
         told = of_verdict(harm.order_id, harm.verdict)
         story = replace(

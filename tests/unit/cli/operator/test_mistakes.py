@@ -266,8 +266,9 @@ def test_names_are_looked_up_in_fields_that_the_lists_have(
 
 
 def test_near_misses_name_the_command_that_was_meant(run: Run) -> None:
-    assert "'nanny-ops snapshot rollback 102'" in run("rollback 102").stderr
-    with pytest.raises(NotFound, match="'nanny-ops patch downgrade GUEST'"):
+    hint = run("rollback 102").stderr
+    assert hint.index("'nanny-ops patch downgrade 102'") < hint.index("'nanny-ops snapshot rollback 102'")
+    with pytest.raises(NotFound, match="'nanny-ops patch downgrade 102'"):
         run("patch rollback 102")
     assert "'nanny-ops updates'" in " ".join(run("update").output.split())
 

@@ -79,7 +79,7 @@ def test_the_wrong_package_fails_and_the_story_offers_the_search(node: Node) -> 
     node.monday("openssl")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("unhealthy", "stays")
-    assert node.story().next_step.startswith("The downgrade of nginx has not ended this")
+    assert node.story().summary == "The downgrade of nginx has not ended the fault."
     assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
 
 
@@ -96,7 +96,7 @@ def test_failures_from_before_a_downgrade_say_nothing_about_it(node: Node, signa
     node.monday("nginx")
     run = node.downgrade("nginx")
     assert (run["outcome"], run["symptom"]) == ("ok", "unknown")
-    assert "is not known yet" in node.story().next_step
+    assert "is not known yet" in node.story().summary
     assert not node.story().way_back
 
 
@@ -111,7 +111,7 @@ def test_a_symptom_that_outlasts_a_downgrade_is_told_once_more(node: Node, is_in
     node.check()
     told = messages(node, "regression.found")
     assert len(told) == count
-    assert is_in_result or "shown again after the downgrade" in str(told[-1])
+    assert is_in_result or "The downgrade of nginx has not ended the fault" in str(told[-1])
 
 
 @pytest.mark.safeguard

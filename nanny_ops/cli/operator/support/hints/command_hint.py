@@ -42,7 +42,8 @@ def _hint(root: Any, meant: Sequence[str], task: everyday_task.Task | None) -> s
         meant = ["patch", "--all"]
     line = suggestion.checked(root, meant)
     if line and (task is None or task.is_done_by(line)):
-        return f"Did you mean {quoted(*line)}?"
+        is_rollback = list(line[:2]) == ["snapshot", "rollback"]
+        return _ways_back(line) if is_rollback else f"Did you mean {quoted(*line)}?"
     if task is not None:
         return task.advice()
     if call := suggestion.resolve(root, meant):
@@ -50,6 +51,15 @@ def _hint(root: Any, meant: Sequence[str], task: everyday_task.Task | None) -> s
     if meant and (verbs := _verbs(root, meant[0])):
         return f"The commands of {quoted(meant[0])} are: {', '.join(verbs)}."
     return ""
+
+
+def _ways_back(rollback: Sequence[str]) -> str:
+    """Return the way back that keeps the data, and then the corrected line of a rollback."""
+    guest = next((word for word in rollback[2:3] if not word.startswith(("-", "snapshot-"))), "GUEST")
+    return (
+        f"\nTo take one update back, and keep the data: {quoted('patch', 'downgrade', guest)}"
+        f"\nTo take a whole guest back, and lose its newer data: {quoted(*rollback)}"
+    )
 
 
 def _meant(root: Any, words: Sequence[str]) -> list[str]:
@@ -128,10 +138,7 @@ def for_verb(ctx: Any, words: Sequence[str]) -> str:
     task = everyday_task.beyond(path, words)
     if meant and task is None and not suggestion.checked(ctx.find_root(), meant):
         task = everyday_task.find(meant) if meant != ["patch", "all"] else None
-    hint = _hint(ctx.find_root(), meant, task)
-    if meant[:2] == ["snapshot", "rollback"] and list(path) == ["patch"] and "downgrade" not in hint:
-        return f"{hint} That discards data; {quoted('patch', 'downgrade', 'GUEST')} takes only one update back."
-    return hint
+    return _hint(ctx.find_root(), meant, task)
 
 
 def _meant_verb(ctx: Any, words: Sequence[str]) -> list[str]:

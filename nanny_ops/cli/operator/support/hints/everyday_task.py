@@ -145,8 +145,8 @@ TASKS = (
     Task(
         _UNDO,
         {
-            "take a guest back to before its patch": "snapshot rollback GUEST",
             "take one update back, and keep the data": "patch downgrade GUEST",
+            "take a whole guest back, and lose its newer data": "snapshot rollback GUEST",
             "see its snapshots": "snapshot list --guest GUEST",
         },
     ),

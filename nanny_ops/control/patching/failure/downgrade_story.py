@@ -1,0 +1,89 @@
+"""The story of a target after a downgrade: one sentence of state, and the next step."""
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, recent_updates
+from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
+from nanny_ops.control.patching.failure.downgrade_offer import Offer
+from nanny_ops.control.patching.failure.failure_history import FailureHistory
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.control.support.validators import is_package
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.patch_report import StaleService
+from nanny_ops.protocol.regression import COUNTED, FAILS
+
+
+def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
+    """Return the offer for an open regression; after a downgrade, no further one until the symptom has shown again."""
+    status = patch_status_store.find(tx, *place)
+    symptom, done = known.symptom, _since(status, known.since)
+    if services := downgrade_effect.waiting(status, done):
+        return _not_in_effect(done, services, place, named)
+    further = downgrade_offer.for_regression(tx, place, named, known)
+    if not done:
+        if symptom.state == FAILS and any(one.still_runs for one in known.blame.likely or known.blame.suspects):
+            state = f"A suspected update was replaced, but {symptom.service} has not been restarted since."
+            return Offer(_restart_and_check([StaleService(name=symptom.service)], place, named), state=state)
+        return further
+    is_checked = known.last_seen_at >= done[-1].at and not any(one.waits_for for one in done)
+    if not (is_checked and downgrade_offer.has_failed_since(symptom, done[-1].at)):
+        state = f"Whether the downgrade of {_sources(done)} has ended the fault is not known yet."
+        start = "Use the function that failed once, then run" if symptom.signal in COUNTED else "To check that, run"
+        return Offer(f"{start} 'nanny-ops patch {named} --dry-run'.", state=state)
+    return _in_vain(f"The downgrade of {_sources(done)} has not ended the fault.", done, named, further)
+
+
+def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
+    """Return the offer for a target that a patch has left broken."""
+    status, further = patch_status_store.find(tx, *place), downgrade_offer.for_damage(tx, place, named, own)
+    if not (done := _since(status, own.damaged_at)):
+        return further
+    if services := downgrade_effect.waiting(status, done):
+        return _not_in_effect(done, services, place, named)
+    state = f"No check has shown it working since the downgrade of {_sources(done)}."
+    if any(one.waits_for for one in done):  # no check has followed the restart
+        return Offer(f"To check it, run 'nanny-ops patch {named} --dry-run'.", state=state)
+    found = _in_vain(state, done, named, further)
+    # With no downgrade left to try, the repair and the rollback must stay in sight.
+    return found if further.command else Offer(f"{state} {found.text}")
+
+
+def reinstall_step(named: str, updates: Sequence[RecentUpdate]) -> str:
+    """Return the offer to undo a downgrade that has not helped, with the security fixes that are missing."""
+    step = f"To install the update again and end its hold, run '{downgrade_offer.reinstall_command(named, updates)}'."
+    if fixes := [one.source for one in updates if any(package.security for package in one.packages)]:
+        return f"A security fix of {join_names(fixes)} is missing now. {step}"
+    if any(package.security is None for one in updates for package in one.packages):
+        return f"A security fix may be missing now. {step}"
+    return step
+
+
+def _in_vain(state: str, done: Sequence[Downgraded], named: str, further: Offer) -> Offer:
+    text = f"{reinstall_step(named, [one.update for one in done])} {further.text}"
+    return Offer(text.strip(), further.command, state)
+
+
+def _not_in_effect(done: Sequence[Downgraded], services: Sequence[StaleService], place: Place, named: str) -> Offer:
+    running = downgrade_effect.still_run([one.name for one in services])
+    state = f"The downgrade of {_sources(done)} is not yet in effect: {running}."
+    return Offer(_restart_and_check(services, place, named), state=state)
+
+
+def _restart_and_check(services: Sequence[StaleService], place: Place, named: str) -> str:
+    restart = downgrade_effect.restart_step(services, place[1], named)
+    return f"{restart} Then check with 'nanny-ops patch {named} --dry-run'."
+
+
+def _since(status: Upkeep | None, since: datetime) -> list[Downgraded]:
+    found = recent_updates.record_of(status).downgraded
+    return [one for one in found if one.at >= since and is_package(one.update.source)]
+
+
+def _sources(done: Sequence[Downgraded]) -> str:
+    return join_names(one.update.source for one in done)

@@ -1,0 +1,117 @@
+"""A downgrade whose service still runs the newer version clears no update, and says how to go on."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+import pytest
+
+from nanny_ops.control.console import advice
+from nanny_ops.control.patching.failure import downgrade_effect
+from nanny_ops.protocol.patch_report import StaleService
+from nanny_ops.protocol.text.clock import stamp
+from tests.unit.control.downgrades.site import Node, Record
+from tests.unit.control.downgrades.test_course import messages
+
+RESTART = "'nanny-ops order run restart --guest 100 --set unit=docker.service --watch'"
+
+
+@dataclass
+class Sparing(Node):
+    """One service keeps the newer nginx after its downgrade, until a test restarts it."""
+
+    spared: str = "docker.service"
+    #: The time of the last failure, if no client has come since.
+    failed_at: str = ""
+
+    @property
+    def _fails(self) -> bool:
+        return super()._fails or (self.guilty == "nginx" and bool(self.spared))
+
+    def result(self, record: Record) -> Record:
+        found = super().result(record)
+        names = [self.spared] if self.spared and self.has["nginx"] == 1 else []
+        stale = [{"name": name, "packages": ["nginx"], "why": "protected"} for name in names]
+        found["report"] |= {"stale": stale, "services": names, "reboot_required": False}
+        if self.failed_at:
+            (symptom,) = found["report"]["regression_check"]["regressions"]
+            symptom |= {"state": "fails", "last_at": self.failed_at}
+            symptom["suspects"][0]["is_cleared"] = True
+        return found
+
+    def restart(self) -> None:
+        self.spared = ""
+        self.now += timedelta(minutes=1)
+
+
+@pytest.fixture
+def sparing(node: Node, monkeypatch: pytest.MonkeyPatch) -> Sparing:
+    made = Sparing(node.http, node.now)
+    monkeypatch.setitem(vars(node.http.app.state.control), "clock", lambda: made.now)
+    return made
+
+
+def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing) -> None:
+    sparing.monday("nginx")
+    run = sparing.downgrade("nginx")
+    assert (run["outcome"], run["symptom"]) == ("partial", "unknown")
+    assert f"docker.service still runs the newer version. Run {RESTART}; that may stop all containers" in run["reason"]
+    assert messages(sparing, "downgrade.ended")[0].title == "web1: nginx downgraded; not yet in effect"
+    sparing.check()
+    story = sparing.story()
+    assert story.summary == "The downgrade of nginx is not yet in effect: docker.service still runs the newer version."
+    assert story.next_step.startswith(f"Run {RESTART}")
+    assert "The likely update is nginx" in story.cause
+    assert len(messages(sparing, "regression.found")) == 1
+    assert sparing.downgrade("nginx")["symptom"] == "unknown"
+    sparing.restart()
+    sparing.check()
+    assert sparing.story().summary == "The symptom has ended after a downgrade."
+
+
+@pytest.mark.parametrize(("guilty", "cleared"), [("nginx", []), ("openssl", ["nginx"])])
+def test_a_search_judges_an_update_only_after_the_restart(sparing: Sparing, guilty: str, cleared: list[str]) -> None:
+    sparing.monday(guilty)
+    run = sparing.downgrade(search=True)
+    assert (run["outcome"], run["cleared"], sparing.has["nginx"]) == ("unknown", [], 1)
+    sparing.restart()
+    run = sparing.downgrade(search=True)
+    assert (run["symptom"], run["cleared"], sparing.has[guilty]) == ("ended", cleared, 1)
+
+
+def test_failures_before_the_restart_say_nothing_about_the_downgrade(sparing: Sparing) -> None:
+    sparing.signal = "request"
+    sparing.monday("nginx")
+    sparing.downgrade("nginx")
+    sparing.failed_at = stamp(sparing.now)
+    sparing.restart()
+    sparing.check()
+    assert "The likely update is nginx" in sparing.story().cause
+    assert sparing.story().next_step == "Use the function that failed once, then run 'nanny-ops patch 100 --dry-run'."
+
+
+def test_the_base_system_is_named_but_not_waited_for(sparing: Sparing) -> None:
+    sparing.spared = "dbus.service"
+    sparing.monday("openssl")
+    run = sparing.downgrade("nginx")
+    assert run["symptom"] == "stays"
+    assert "'nanny-ops reboot 100', dbus.service still runs the newer version." in run["reason"]
+
+
+@pytest.mark.parametrize("name", ["lxcfs.service", "dbus.service", "dockerd", "a' 'nanny-ops reboot 1.service"])
+def test_a_service_that_no_order_can_restart_gets_a_reboot(name: str) -> None:
+    step = downgrade_effect.restart_step([StaleService(name=name, why="protected")], "lxc:100", "100")
+    assert step == "Run 'nanny-ops reboot 100'; the guest is down meanwhile."
+
+
+def test_a_downgrade_that_has_not_helped_offers_its_security_fix(node: Node) -> None:
+    node.monday("nginx")
+    run = node.downgrade("openssl")
+    for text in (run["reason"], messages(node, "downgrade.ended")[0].lines[0], node.story().next_step):
+        assert "A security fix of openssl is missing now." in text
+        assert "--include-held libssl3,openssl" in text
+
+
+def test_the_downgrade_and_the_search_have_different_buttons(node: Node) -> None:
+    node.monday("nginx")
+    labels = [part.button.label for part in advice.parts(node.story().next_step) if part.button]
+    assert labels[:2] == ["Downgrade…", "Search for the cause…"]
