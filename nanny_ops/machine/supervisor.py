@@ -42,7 +42,7 @@ from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
 from nanny_ops.machine.procedure import access, next_boot, node_limits, rebalancing
-from nanny_ops.machine.procedure.downgrade import reporting
+from nanny_ops.machine.procedure.downgrade import ordered, reporting
 from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
@@ -334,6 +334,9 @@ class Supervisor:
             sync(self.directory)
 
         call = replace(call, arguments=[*call.arguments, *script_options(context), *node_limits.options(context)])
+        if ordered.has_only_images(context):  # the script would install all updates
+            mark_begun()
+            return ordered.without_script(context)
         return _evaluate(context.job, context.scripts.run(call, on_start=mark_begun))
 
     def _resume(self, context: JobContext, call: Call) -> RunResult | None:

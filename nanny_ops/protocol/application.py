@@ -132,6 +132,8 @@ class ImageUpdate:
     digest: Digest = ""
     image_id: Digest = ""
     old_image_id: Digest = ""
+    #: The digest by which the image that ran can be pulled again; agents before 0.8.0 do not say.
+    old_digest: Digest = ""
     #: The versions of the image that ran and of the new one, and the link to the release notes, if labels have them.
     old_version: Word = ""
     version: Word = ""

@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from annotated_types import MaxLen, MinLen
 
-from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.image_name import is_image, short
 from nanny_ops.protocol.text import clock
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import is_application
@@ -55,7 +55,10 @@ _ROLL_BACK = "Roll the guest back to its snapshot ('nanny-ops snapshot list'), o
 
 @dataclass(frozen=True, kw_only=True)
 class ReplacedPackage:
-    """A package that a patch has updated from ``old_version`` to ``version``; an empty one means not installed."""
+    """A package that a patch has updated from ``old_version`` to ``version``; an empty one means not installed.
+
+    An image has a name such as ``image:nginx:latest``, and digests as its versions.
+    """
 
     name: Name
     old_version: Name
@@ -75,6 +78,8 @@ class ReplacedPackage:
     @property
     def is_vendor_release(self) -> bool:
         """Return whether the update may have migrated data, so that the old version cannot read it."""
+        if is_image(self.name):
+            return True
         if self.from_distribution or not self.is_upgrade:
             return False
         return upstream_version(self.old_version) != upstream_version(self.version)
@@ -107,6 +112,8 @@ class RecentUpdate:
 
     def has(self, name: str) -> bool:
         """Return whether a name is that of its source or of one of its packages, with or without architecture."""
+        if is_image(self.source):
+            return name == self.source
         return name == self.source or any(name in (one.name, one.name.partition(":")[0]) for one in self.packages)
 
 
@@ -120,6 +127,11 @@ class Downgrade:
     patch_ids: Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
     #: Also take back a vendor's release. The job then demands a snapshot or backup that it has made itself.
     allow_vendor: bool = False
+
+    @property
+    def images(self) -> list[str]:
+        """Return the names of images among ``packages``."""
+        return [name for name in self.packages if is_image(name)]
 
 
 @dataclass(frozen=True)
@@ -153,7 +165,7 @@ def named(updates: Iterable[RecentUpdate], names: Sequence[str]) -> list[RecentU
 
 def old_versions(updates: Iterable[RecentUpdate]) -> str:
     """Return the versions that updates go back to, such as ``nginx 1.22.1-9, openssl 3.0.15-1``."""
-    return first_of([f"{one.source} {one.packages[0].old_version}" for one in updates if one.packages], 10)
+    return first_of([f"{one.source} {short(one.packages[0].old_version)}" for one in updates if one.packages], 10)
 
 
 def refusal(
@@ -164,7 +176,10 @@ def refusal(
     for member in (name, *(package.name for update in found for package in update.packages)):
         if never := refusal_by_name(member):
             return never
-    if manager != "apt":
+    if is_image(name) and not found:
+        reason = f"No container has a version of {name} that a patch of the last {SAVED_FOR.days} days has recorded."
+        return Refusal("image", reason, _by_hand(name))
+    if manager != "apt" and not is_image(name):
         instead = "Use that package manager's own downgrade, such as 'dnf downgrade', and then hold the package."
         return Refusal("manager", f"Only packages of apt are downgraded, and this system uses {manager}.", instead)
     if not found:
@@ -182,6 +197,8 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
         suspects = [updates[0].source]
     sources: list[str] = []
     for name in suspects:
+        if is_image(name):
+            return sources, f"{name} was not downgraded. An image may have migrated data, and goes back only on order."
         if found := refusal(name, updates, now):
             why = "It is not saved." if found.code == "unknown" else found.reason
             return sources, f"{name} was not downgraded. {why}"
@@ -192,11 +209,7 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
 
 
 def refusal_by_name(name: str) -> Refusal | None:
-    """Return why a package, image or application is never downgraded; None if that depends on its update."""
-    if is_image(name):
-        return Refusal(
-            "image", "An image is not downgraded, since its newer version may have migrated data.", _ROLL_BACK
-        )
+    """Return why a package or application is never downgraded; None if that depends on its update."""
     if is_application(name):
         return Refusal("updater", "The updater of an application has no way back.", _ROLL_BACK)
     if name == "linux" or _KERNEL.fullmatch(name.partition(":")[0]):
@@ -220,11 +233,14 @@ def _of_update(update: RecentUpdate, now: datetime, *, allow_vendor: bool) -> Re
             return Refusal("not_saved", reason, _by_hand(package.name))
     for package in update.packages:
         if package.is_vendor_release and not allow_vendor:
-            reason = f"{package.name} {package.version} counts as a vendor's release, and may have migrated its data."
-            instead = f"If its maker supports going back to {package.old_version}, add --allow-vendor (allow_vendor)."
+            new, old = short(package.version), short(package.old_version)
+            reason = f"{package.name} {new} counts as a vendor's release, and may have migrated its data."
+            instead = f"If its maker supports going back to {old}, add --allow-vendor (allow_vendor)."
             return Refusal("vendor", reason, instead)
     return None
 
 
 def _by_hand(name: str) -> str:
+    if is_image(name):
+        return "Name an older tag in its Compose file, or go back to a snapshot or backup."
     return f"Install an older version if 'apt-cache madison {name}' lists one, or go back to a snapshot or backup."

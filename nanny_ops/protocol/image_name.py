@@ -76,6 +76,11 @@ def is_image(name: str) -> bool:
     return name.startswith(PREFIX)
 
 
+def names_one_image(name: str) -> bool:
+    """Return whether a name is exactly that of an image, and so has nothing that a shell would interpret."""
+    return is_image(name) and parse(name.removeprefix(PREFIX)) is not None
+
+
 def matches(image: str, pattern: str) -> bool:
     """Return whether a pattern such as ``image:postgres``, ``image:postgres:16`` or ``image:*`` names an image."""
     name = parse(image)

@@ -153,7 +153,8 @@ class Patch(JobOperation[PatchRecord]):
         protection = PROTECTION if record.protect != "none" or record.release_upgrade else 0
         download = record.timeout_seconds if record.release_upgrade else 0
         hooks = sum(hook.timeout_seconds for hook in record.hooks)
-        images = 2 * record.timeout_seconds if record.update_images else 0  # to pull them, and to recreate containers
+        has_images = record.update_images or (record.downgrade and record.downgrade.images)
+        images = 2 * record.timeout_seconds if has_images else 0  # to pull them, and to recreate containers
         updaters = record.timeout_seconds if record.run_updaters else 0
         trial = rehearsal.seconds(record.timeout_seconds) if record.rehearse or record.clone_only else 0
         wait = record.release_upgrade.wait_for_repair_seconds if record.release_upgrade else 0

@@ -41,6 +41,11 @@ class Known:
         """Read them from a patch status."""
         return msgspec.convert((status and status.body.get(KEY)) or {}, cls)
 
+    def digests(self, name: str) -> set[str]:
+        """Return the digests that services have of an image, which is named as among packages."""
+        services = (service for project in self.applications.projects for service in project.services)
+        return {digest for one in services if image_name.as_package(one.image) == name for digest in one.digests}
+
     @property
     def tracked(self) -> list[Service]:
         """Return the services for which a registry may have a newer image."""

@@ -7,6 +7,7 @@ from datetime import datetime
 from nanny_ops.control.advisories import fixes
 from nanny_ops.control.advisories.matching import Finding
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.patching.failure import condition, failure_history, regressions
 from nanny_ops.control.patching.package_pattern import bare_name
@@ -24,6 +25,8 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
     """Return the updates: suspects, then those that services use, the newest and closest first, then the others."""
     likely, possible = _suspects(tx, machine)
     suspects, users = [*likely, *possible], _users(tx, machine.updates)
+    for source, service in downgrade_images.services(machine):
+        users[source][service] = 0
     older = {
         bare_name(one.name): one.old_version for update in machine.updates for one in update.packages if one.old_version
     }

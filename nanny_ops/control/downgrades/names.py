@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
+from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import Progress
@@ -13,11 +14,13 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.updaters import status as application_status
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol import downgrade, image_name, updater
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
+from nanny_ops.protocol.package_name import stands_for
 
 #: The downgrades of a team that are searched for a version.
 MAX_REMEMBERED = 500
@@ -37,9 +40,14 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
     names, warnings = [], []
     for entry in request.packages:
         name, _, version = entry.partition("=")
+        if not _versions(installed, name):
+            name = _full_name(machine, name)
+        version = _full_version(machine, name, version)
         recent, undone = _packages(machine.updates, name), _packages(machine.downgraded, name)
         is_recent = bool(downgrade.named(machine.updates, [name]))
-        present = _versions(installed, name) or {one.version for one in recent}
+        present = (
+            _versions(installed, name) or {one.version for one in recent} or Known.of(machine.status).digests(name)
+        )
         if not is_recent and undone:
             if version and all(one.version != version for one in undone):
                 warnings.append(f"{name} is downgraded already. {_how_to_name(name, undone[0])}")
@@ -56,6 +64,30 @@ def resolve(tx: Tx, machine: Machine, request: DowngradeRequest, now: datetime) 
             raise Conflict(refusal.text, package=name, refusal=refusal.code)
         names.append(name)
     return Named(downgrade.named(machine.updates, names), warnings)
+
+
+def _full_name(machine: Machine, name: str) -> str:
+    """Return the image that a name stands for as it would in a hold, or else that name. Raises Conflict."""
+    known = [*machine.updates, *machine.downgraded]
+    if downgrade.named(known, [name]) or set(name) & set("*?["):
+        return name
+    images = sorted(
+        {
+            one.source
+            for one in known
+            if stands_for(name, one.source) or stands_for(image_name.as_package(name), one.source)
+        }
+    )
+    if len(images) > 1:
+        raise Conflict(f"{name!r} may be {join_names(images)}. Give the full name.", package=name, refusal="unknown")
+    return images[0] if images else name
+
+
+def _full_version(machine: Machine, name: str, version: str) -> str:
+    """Return the digest for the 12 digits that lists show; any other version as it is."""
+    packages = _packages([*machine.updates, *machine.downgraded], name)
+    known = (text for one in packages for text in (one.version, one.old_version))
+    return next((text for text in known if image_name.short(text) == version), version)
 
 
 def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present: set[str]) -> list[str]:
@@ -82,7 +114,7 @@ def _was_downgraded(tx: Tx, machine: Machine, name: str, version: str) -> bool:
     """Return whether a version has been taken back on any target of the team, since a playbook is for many."""
     orders = order_store.last_of_kind(tx, machine.agent.team_id, patch_downgrade.PARENT_KIND, MAX_REMEMBERED)
     updates = [*machine.downgraded, *(one for order in orders for one in order.result_as(Progress).downgraded)]
-    return any(one.version == version for one in _packages(updates, name))
+    return any(version in (one.version, image_name.short(one.version)) for one in _packages(updates, name))
 
 
 def _packages(updates: Sequence[RecentUpdate], name: str) -> list[ReplacedPackage]:
@@ -100,6 +132,8 @@ def _other_than_package(machine: Machine, name: str) -> str:
     """Return the name of an application or an image with the prefix that people leave out."""
     if any(item.updater.name == name for item in application_status.of(machine.status)):
         return updater.as_package(name)
+    if image_name.is_image(name):
+        return name
     is_reference = "/" in name or ":" in name  # no installed package has it, so that is no architecture
     return image_name.PREFIX + name if is_reference and not updater.is_application(name) else name
 

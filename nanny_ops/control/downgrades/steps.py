@@ -14,11 +14,13 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patching import image
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch import Mode, PatchRequest
 from nanny_ops.protocol.patch_order import PatchOptions, VersionLimit
@@ -69,6 +71,8 @@ class Drafts:
         if refusal := patch_downgrade.refusal_by(agent):
             raise Conflict(refusal)
         policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
+        if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
+            raise Conflict(refusal)
         if self.spec.search:  # it undoes a harmful try by installing the update again, which discards no data
             options = replace(options, rollback="never")
         order = self._draft(self._request("apply", options))

@@ -11,12 +11,13 @@ from nanny_ops.diagnosis.sources.question_focus import focus, is_named
 from nanny_ops.diagnosis.sources.recent_patches import recent_patches
 from nanny_ops.diagnosis.survey import Survey, optional
 from nanny_ops.diagnosis.suspected_changes import troubled_units
+from nanny_ops.protocol.image_name import names_one_image
 from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.plural import first_of
 
 SUBJECT = "recent patches"
 MAX_NAMED = 5
-#: The name of a package, as opposed to an image or an application, which no downgrade takes back.
+#: The name of a package, as opposed to an image or an application.
 _PACKAGE = re.compile(r"[a-z0-9][a-z0-9+.-]*")
 
 
@@ -40,6 +41,7 @@ class PatchRegression:
     installer: str
     check: str
     is_package: bool
+    is_image: bool
     named: bool
     #: It has a likely update, was seen just now, and is the subject of the question.
     fits: bool
@@ -70,6 +72,9 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
         update = f"the update of {first.name}{earlier} to {first.version or 'another version'}"
         is_package, is_meant = bool(_PACKAGE.fullmatch(first.name)), _is_meant(survey, found, blame)
         command = f"{_command(survey)} {first.name if blame.likely else '--search'}"
+        is_image = names_one_image(first.name)
+        if is_image:  # no search tries it
+            command = f"{_command(survey)} {first.name} --allow-vendor"
         check = f"nanny-ops patch {survey.scope.vmid or 'NODE'} --dry-run"
         yield PatchRegression(
             unit=found.service,
@@ -81,10 +86,11 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
             cause=blame_words.judgement(blame).rstrip("."),
             is_likely=bool(blame.likely),
             later_changes=_listed([one.name for one in found.later_changes]),
-            command=command if is_package and is_meant and not blame.is_foreign else "",
+            command=command if (is_package or is_image) and is_meant and not blame.is_foreign else "",
             installer=blame_words.installer(blame).rstrip("."),
             check=check if blame.first_foreign and is_meant else "",
             is_package=is_package,
+            is_image=is_image,
             named=_is_asked(survey, found),
             fits=bool(blame.likely) and is_meant and found.key in recent.current,
         )

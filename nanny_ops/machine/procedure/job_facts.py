@@ -278,6 +278,8 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     # Downgrades
     #: The updates that an order is to take back, or that the job has taken back by itself.
     downgraded: list[RecentUpdate] = field(default_factory=list)
+    #: The updates of images for which an order's ``image_work`` is planned.
+    chosen_images: list[RecentUpdate] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.
     pins: list[str] | None = None
     #: Of the latter: its cause, and a sentence on each suspect that was tried in vain.

@@ -33,7 +33,7 @@ from nanny_ops.machine.procedure import (
     sight,
 )
 from nanny_ops.machine.procedure.applications import listing, update
-from nanny_ops.machine.procedure.downgrade import automatic, ordered, reporting, saving
+from nanny_ops.machine.procedure.downgrade import automatic, image_saving, images, ordered, reporting, saving
 from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
@@ -278,6 +278,7 @@ class Workflow:
         # A job without a network is ordered again, and so has to leave the applications as they are too.
         if is_due and ending.said_by_script(run_result) is not StepEnd.NO_NETWORK:
             update.recreate(context)
+            image_saving.remember(context)
             if update.failure(context) is None:
                 updater_step.run(context, self._notes(run_result))
         has_changed = context.journal.begun(update.RECREATE) or updater_results.has_run(context)
@@ -311,6 +312,7 @@ class Workflow:
         pins.settle(context, self._notes(run_result), packages_or_none(stdout) or ())
         if is_in_sight:
             listing.record(context, stdout)
+            image_saving.settle(context)
             updater_listing.record(context, stdout)
             readability.record(context)
             self._observe(stdout)
@@ -378,7 +380,7 @@ class Workflow:
         failure = failure or self._before_probes(run_result) or checks.health(context)
         of_applications = _failure_of_applications(context)
         if of_applications is None:
-            return failure
+            return failure or images.check_recovery(context)
         outcome, why = of_applications
         return replace(failure, reason=f"{why} {failure.reason}") if failure else RunResult(outcome, why)
 

@@ -28,6 +28,8 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     has_applications = (job.images and job.images.update) or (job.updaters and job.updaters.run)
     if has_applications or plan.rehearse or plan.release_upgrade:
         return "A downgrade is not rehearsed, and updates nothing."
+    if plan.downgrade.images and (forbidden := policy.refuses_images()):
+        return forbidden
     return _refusal_of_policy(policy, job)
 
 

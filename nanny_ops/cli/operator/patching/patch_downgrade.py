@@ -17,6 +17,7 @@ from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines,
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
+from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.logic import probe_text
 from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -116,7 +117,7 @@ def _row(update: DowngradeChoice) -> dict[str, str]:
     return {
         "source": update.source,
         "used_by": first_of([name.removesuffix(".service") for name in update.services], NAMED),
-        "version": update.packages[0].version if update.packages else "",
+        "version": short(update.packages[0].version) if update.packages else "",
         "installed_at": update.installed_at,
         "details": " ".join([*details, update.refusal]).strip(),
     }
@@ -124,7 +125,10 @@ def _row(update: DowngradeChoice) -> dict[str, str]:
 
 def _describe(plan: DowngradePlan) -> list[str]:
     packages = [package for update in plan.updates if update.source in plan.chosen for package in update.packages]
-    steps = [f"{one.name}: {one.version or 'not installed'} -> {one.old_version or 'removed'}" for one in packages]
+    steps = [
+        f"{one.name}: {short(one.version) or 'not installed'} -> {short(one.old_version) or 'removed'}"
+        for one in packages
+    ]
     return [*plan.warnings, *steps, *plan.notes]
 
 

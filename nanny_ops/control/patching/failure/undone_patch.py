@@ -142,7 +142,7 @@ def after_downgrade(tx: Tx, order: StoredOrder, report: PatchReport | None, now:
     versions = _versions(changes)
     patches = _recent(_status(tx, order), now)
     _store(tx, order, [replace(patch, ignored=sorted({*patch.ignored, *versions})) for patch in patches])
-    package.remember_undone(tx, order, changes, now)
+    package.remember_undone(tx, order, [one for one in changes if is_for_package_manager(one.name)], now)
     failure_history.record_undone(tx, order, versions, now)
 
 

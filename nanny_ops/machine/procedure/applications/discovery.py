@@ -40,8 +40,11 @@ class Found:
         return self.logins.get(name.registry, "") if name else ""
 
 
-def discover(target: Target, ask: Collection[str] = ()) -> Found:
-    """Return what Docker runs, or the problem; the guest asks the registries of the images in ``ask``."""
+def discover(target: Target, ask: Collection[str] = (), to_revive: Collection[tuple[str, str]] = ()) -> Found:
+    """Return what Docker runs, or the problem; the guest asks the registries of the images in ``ask``.
+
+    ``to_revive`` has projects and services whose failed containers count as running, so that a recreation starts them.
+    """
     queries = [docker.engine_query(), docker.containers_query(), docker.images_query(), registry.LOGINS]
     engine, containers, images, logins, version = run_queries(
         target, [*queries, docker.with_errors(docker.command("compose", "version"))]
@@ -58,6 +61,9 @@ def discover(target: Target, ask: Collection[str] = ()) -> Found:
         return Found(Applications(problem=error.message))
     if len(found.containers) > MAX_SERVICES:
         return Found(Applications(problem=f"Docker has more than {MAX_SERVICES} containers."))
+    for number, item in enumerate(found.containers):
+        if item.has_failed and (item.project, item.service) in to_revive:
+            found.containers[number] = replace(item, state="restarting")
     if found.containers:
         found.origins = origin.read(target, found.engine, found.images, found.containers)
         projects = _projects(target, found, version.output if version.code == 0 else "")

@@ -55,6 +55,7 @@ class Container:
     image: str
     image_id: str
     state: str
+    exit_code: int = 0
     pid: int = 0
     network_mode: str = ""
     mounts: list[Mount | None] = field(default_factory=list)
@@ -91,6 +92,11 @@ class Container:
     def is_running(self) -> bool:
         """Return whether it runs, or is between two of its own restarts."""
         return self.state in ("running", "restarting")
+
+    @property
+    def has_failed(self) -> bool:
+        """Return whether it has never started, or has ended with an error other than the signals of ``docker stop``."""
+        return self.state == "created" or (self.state == "exited" and self.exit_code not in (0, 130, 137, 143))
 
 
 class PullIdentity(msgspec.Struct, frozen=True, rename="pascal"):
@@ -162,6 +168,7 @@ def containers_query() -> Query:
         "image": ".Config.Image",
         "image_id": ".Image",
         "state": ".State.Status",
+        "exit_code": ".State.ExitCode",
         "pid": ".State.Pid",
         "network_mode": ".HostConfig.NetworkMode",
         "manifest": '(index . "ImageManifestDescriptor")',

@@ -1,14 +1,15 @@
 """The pulls of one job, and what each pulled image is: the one that runs, a suspect, or a new one."""
 
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.applications import pull, removal
+from nanny_ops.machine.procedure.applications import pull, removal, saved_tags
 from nanny_ops.machine.procedure.applications.discovery import Found
 from nanny_ops.machine.procedure.applications.pull import Details, Pulled, Request
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.application import ImagePlan, Service
-from nanny_ops.protocol.image_name import DIGEST
+from nanny_ops.protocol.image_name import DIGEST, short
 
 #: Seconds for one pull.
 PULL_SECONDS = 1800
@@ -52,7 +53,21 @@ class Fetcher:
         if key not in self._pulled:
             request = Request(service=service, old=old, digest=digest, tag=tag, room=self._rooms[old.id])
             self._pulled[key] = self._pull(request)
+            if self._pulled[key].why == "no_room" and saved_tags.keep_only(self.context.target, []):
+                self._pulled[key] = self._pull(request)
         return self._pulled[key]
+
+    def previous(self, service: Service, image_id: str, digest: str) -> None:
+        """Make sure that the guest has an image which a service ran before."""
+        with suppress(MachineError):  # Docker fails for an image that it does not have
+            if image_id in pull.details(self.context.target, [image_id]):
+                return
+        running, tag = self.running(service), pull.waiting_tag(service.image, short(image_id))
+        pulled = self._pull(Request(service=service, old=running, digest=digest, tag=tag, room=self._rooms[running.id]))
+        if pulled.details.id != image_id:
+            why = pulled.reason.rstrip(".") or "the registry has sent another image"
+            advice = "Order this again once it can, or name an older tag in the Compose file."
+            raise MachineError(f"The previous {service.image} is gone, and cannot be pulled: {why}. {advice}")
 
     def why_left(self, service: Service, new: Pulled) -> str:
         """Return ``current`` or ``suspect`` if a pulled image is that, under whichever index; else nothing."""

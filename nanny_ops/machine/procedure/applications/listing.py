@@ -17,7 +17,7 @@ def record(context: JobContext, stdout: bytes) -> None:
     if facts.applications is not None or facts.rollback_cause is not None:
         return
     notes = note.read(stdout)
-    if notes.has_docker:
+    if notes.has_docker or facts.image_work:
         context.remember(applications=discovery.discover(context.target, plan.ask).applications)
     elif notes.system is not None and not facts.was_stopped:  # else its engine may not be up yet
         context.remember(applications=Applications())

@@ -159,7 +159,8 @@ def summary(context: JobContext) -> str:
     """Return the sentences on the services that have got new images; empty if none has."""
     updated = [item for item in results(context) if not item.why]
     warnings = [f"{item.project}/{item.service}: {item.reason}" for item in updated if item.reason]
-    return " ".join([f"New images: {_names(updated)}.", *warnings[:3]]) if updated else ""
+    which = "New" if context.plan.downgrade is None else "Previous"
+    return " ".join([f"{which} images: {_names(updated)}.", *warnings[:3]]) if updated else ""
 
 
 def _updates(works: list[ProjectWork]) -> list[ImageUpdate]:
@@ -206,6 +207,7 @@ class _Puller:
         why, digest = self.plan.choose(project, service)
         update = ImageUpdate(project=project.name, service=service.name, image=service.image, digest=digest)
         update = replace(update, old_image_id=service.image_id, old_version=service.version)
+        update = replace(update, old_digest=next(iter(service.digests), ""))
         if why:
             outside = ", ".join(item.describe() for item in project.outside) if why == "outside_data" else ""
             return replace(update, why=why, reason=(outside or project.reason)[:1024])

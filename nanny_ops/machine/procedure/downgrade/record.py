@@ -20,6 +20,7 @@ import msgspec
 from nanny_ops.machine.procedure.downgrade import record_file
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.trust.policy import HOST
+from nanny_ops.protocol.application import ImageUpdate
 from nanny_ops.protocol.downgrade import MAX_UPDATES, RecentUpdate
 
 #: Below the state directory.
@@ -37,6 +38,8 @@ class Entry:
     system: str = ""
     #: The services that ran before the patch.
     services: list[str] = field(default_factory=list)
+    #: For an image: each service that has got it, with the image that it had.
+    images: list[ImageUpdate] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -59,6 +62,13 @@ class Record:
         name = HOST if context.job.vmid is None else str(context.job.vmid)
         return cls(context.directory.parent.parent / FOLDER / name, record_file.shared_path(context))
 
+    @classmethod
+    def of_images(cls, context: JobContext) -> Self:
+        """Return the record of its images; an agent of 0.7.0 would take those for packages. Raises OSError."""
+        packages = cls.of(context)
+        shared = packages.shared.with_suffix(".images") if packages.shared else None
+        return cls(packages.own.with_suffix(".images"), shared)
+
     def read(self) -> list[Entry]:
         """Return the entries, the newest first. Raises OSError."""
         return self._newest().entries
@@ -74,6 +84,16 @@ class Record:
         restored = {(package.name, package.old_version) for update in updates for package in update.packages}
         entries = self.read()
         kept = [one for one in entries if restored.isdisjoint((new.name, new.version) for new in one.update.packages)]
+        if kept != entries:
+            self._write(kept)
+
+    def forget_earlier_images(self, restored: Iterable[ImageUpdate]) -> None:
+        """Do the same for the images that services get back; one image can have several digests. Raises OSError."""
+        keys, entries = {(one.project, one.service, one.image_id) for one in restored}, self.read()
+        kept = [
+            replace(entry, images=[one for one in entry.images if (one.project, one.service, one.image_id) not in keys])
+            for entry in entries
+        ]
         if kept != entries:
             self._write(kept)
 

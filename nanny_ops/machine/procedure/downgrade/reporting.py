@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from nanny_ops.machine.procedure.downgrade import automatic, saving
+from nanny_ops.machine.procedure.downgrade import automatic, image_saving, saving
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
-from nanny_ops.protocol.downgrade import ACTION, RecentUpdate
+from nanny_ops.protocol.downgrade import ACTION, MAX_UPDATES, RecentUpdate
+from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import MAX_STEPS, PatchReport
@@ -21,7 +22,7 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
     return replace(
         report,
         watch=watch,
-        recent_updates=saving.recent_updates(context, automatic.last_output(context) or stdout),
+        recent_updates=_recent_updates(context, automatic.last_output(context) or stdout),
         downgraded=_downgraded(context, stdout),
         cautions=[*report.cautions, *cautions][:MAX_STEPS],
         notes=[*report.notes, *(caution.text for caution in cautions)][:MAX_STEPS],
@@ -36,11 +37,22 @@ def packages(context: JobContext, changes: Sequence[PackageChange]) -> list[Pack
     return [one for one in changes if one.name not in names]
 
 
+def _recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | None:
+    """Return those of images and packages; None unless both are known, since the list replaces the last one."""
+    of_packages, applications = saving.recent_updates(context, stdout), context.journal.facts.applications
+    if saving.MARK not in context.job.script and applications is not None and applications.projects:
+        of_packages = []  # only apt saves packages
+    if of_packages is None or (of_images := image_saving.recent_updates(context)) is None:
+        return None
+    return [*of_images, *of_packages][:MAX_UPDATES]
+
+
 def _downgraded(context: JobContext, stdout: bytes) -> list[RecentUpdate]:
     facts = context.journal.facts
     if facts.rolled_back:
         return []
+    recreated = {as_package(one.image) for one in facts.changed_images}
     if context.plan.downgrade is None or facts.script_outcome in GOOD:
-        return facts.downgraded
-    changes = packages_or_none(stdout) or ()
-    return [update for update in facts.downgraded if any(update.has(change.name) for change in changes)]
+        return [update for update in facts.downgraded if not is_image(update.source) or update.source in recreated]
+    changed = recreated | {change.name for change in packages_or_none(stdout) or ()}
+    return [update for update in facts.downgraded if any(map(update.has, changed))]

@@ -13,6 +13,7 @@ from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.pins import pin_file
 from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.procedure.pins.record import Record
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import INSTALLATION
@@ -66,7 +67,8 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
 def _harmful(context: JobContext) -> list[str]:
     """Return the versions that the job has downgraded, or that dpkg has refused."""
     facts = context.journal.facts
-    downgraded = [as_pin(one.name, one.version) for update in facts.downgraded for one in update.packages]
+    updates = [update for update in facts.downgraded if not is_image(update.source)]
+    downgraded = [as_pin(one.name, one.version) for update in updates for one in update.packages]
     return [*downgraded, *(as_pin(one.name, one.version) for one in facts.suspects if one.why == INSTALLATION)]
 
 

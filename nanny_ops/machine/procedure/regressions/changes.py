@@ -9,6 +9,7 @@ from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.symptom import stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.regression import APT, MAX_ENTRIES, UNATTENDED, LaterChange, SuspectedUpdate
 
@@ -102,7 +103,7 @@ def _order(version: str) -> list[tuple[int, int, str]]:
 
 def bare(package: str) -> str:
     """Return the name of a package without its architecture."""
-    return package.partition(":")[0]
+    return package if is_image(package) else package.partition(":")[0]
 
 
 def noted(period: Period, found: Changes, own: Collection[str] = ()) -> Period:
@@ -136,6 +137,8 @@ def is_installed(period: Period, update: SuspectedUpdate) -> bool:
     """Return whether the target still has the version of an update, as far as is known."""
     name = bare(update.name)
     for patch in period.installations:
+        if patch.id == update.patch_id and is_image(name):  # a downgrade takes it out of its patch
+            return any(as_package(one.image) == name for one in patch.images)
         if patch.id == update.patch_id and name in patch.versions:
             return period.versions.get(name) == patch.versions[name]
     return update.is_installed

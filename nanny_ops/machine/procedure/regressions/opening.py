@@ -25,6 +25,8 @@ from nanny_ops.machine.procedure.regressions.period import (
     running_since_before,
 )
 from nanny_ops.machine.system import atomic_file
+from nanny_ops.protocol.application import ImageUpdate
+from nanny_ops.protocol.image_name import as_package
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.probe import Probe
@@ -131,6 +133,9 @@ def extended(
     if earlier is not None:
         earlier = replace(earlier, good_days=events.with_own_work(earlier.good_days, [(patch.began, patch.ended)]))
     own = {changes.bare(one.name) for one in packages}
+    if earlier is not None and context.plan.downgrade is not None and baseline.images:
+        earlier = _without_images(earlier, patch, baseline.images)
+        own |= {as_package(one.image) for one in baseline.images}
     if not (patch.has_updates or _is_idle(context) or (earlier and own)):
         return earlier
     patch, found = _with_packages(context, baseline, patch, own)
@@ -150,6 +155,23 @@ def extended(
         period = _with_last_week(context, foreign.noted(period, found, baseline.last or before, context.now(), own))
         return changes.noted(period, found, own) if is_wanted or period.foreign else earlier
     return changes.noted(_joined(context, earlier, period), found, own) if is_wanted or earlier.foreign else earlier
+
+
+def _without_images(period: Period, downgrade: ObservedPatch, restored: Sequence[ImageUpdate]) -> Period:
+    """Return a period without the images that a downgrade has taken back, and with the containers that it has left."""
+    gone = {(one.image, one.old_image_id) for one in restored}
+    patches = [
+        replace(patch, images=[one for one in patch.images if (one.image, one.image_id) not in gone])
+        for patch in period.patches
+    ]
+    own = {
+        name: container
+        for name, container in downgrade.containers.items()
+        if any(one.image_id.startswith(container.image_id) for one in restored)
+    }
+    patches[-1] = replace(patches[-1], containers=patches[-1].containers | own)
+    changed_at = {as_package(one.image): downgrade.ended for one in restored}
+    return replace(period, patches=patches, changed_at=period.changed_at | changed_at)
 
 
 def _with_packages(
@@ -210,7 +232,7 @@ def _to_patch(context: JobContext, baseline: Baseline, packages: Sequence[Packag
         ended=last.time,
         boot=last.boot,
         updates=updates,
-        images=baseline.images,
+        images=baseline.images if context.plan.downgrade is None else [],
         applications=baseline.applications,
         not_restarted=running_since_before(last, began),
         containers={name: LeftContainer(one.id, one.image_id) for name, one in last.containers.items()},
