@@ -22,6 +22,7 @@ from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.http import browser, sub_path
 from nanny_ops.control.http.services import services_of
 from nanny_ops.control.losses import forms as losing_forms
+from nanny_ops.protocol import image_name
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import noun_for
@@ -148,6 +149,7 @@ TEMPLATES.filters.update(
     noun=noun_for,
     plural=display.plural,
     short=display.short,
+    short_digest=image_name.short,
     tone=display.tone,
     words=display.words,
     percent=units.percent,

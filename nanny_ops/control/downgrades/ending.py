@@ -8,6 +8,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, downgrade_story
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.text.plural import counted
@@ -26,7 +27,7 @@ def summary(progress: Progress, result: str) -> str:
     lines = [result]
     if progress.downgraded:
         older = join_names(
-            f"{one.source} to {own.old_version}" for one in progress.downgraded for own in one.packages[:1]
+            f"{one.source} to {short(own.old_version)}" for one in progress.downgraded for own in one.packages[:1]
         )
         lines = [f"Downgraded {older}.", result, HELD]
     elif not progress.has_changed and "Nothing was changed" not in result:  # a node's refusal says so itself

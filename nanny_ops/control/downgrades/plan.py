@@ -9,6 +9,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
+from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
 from nanny_ops.control.orders.store import order_store
@@ -54,7 +55,7 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
         return replace(listed, refusal=error.message)
-    notes = _effects(found, storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages)
+    notes = _effects(machine, found, storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages)
     return replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings, notes=notes)
 
 
@@ -78,6 +79,7 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
         updates = [one for one in updates if one.source in scope.tried]
     else:
         warnings = [*(text for one in updates if (text := one.reopens())), *warnings]
+        warnings += downgrade_images.warnings(machine, updates)
     progress.waiting = list(dict.fromkeys(one.source for one in updates))
     terms = options.with_defaults(steps.options_for(tx, machine, request, [*updates, *progress.on_trial]), settings)
     spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
@@ -166,7 +168,7 @@ def _search_warnings(updates: Sequence[DowngradeChoice], scope: downgrade_search
     return warnings
 
 
-def _effects(found: Prepared, served: list[str]) -> list[str]:
+def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
     if spec.search:
         return [
@@ -180,6 +182,8 @@ def _effects(found: Prepared, served: list[str]) -> list[str]:
         way_back = "A host has no snapshot, so it is not rolled back if it gets worse."
     elif served:
         way_back = f"The guest serves {named_storages(served)}, so it is not rolled back if it gets worse."
+    elif downgrade_images.outside_data(machine, waiting):
+        way_back = "The project has data outside the snapshot, so the guest is not rolled back if it gets worse."
     elif spec.options.rollback == "never":
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:
@@ -203,7 +207,7 @@ def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
     if refusal := patch_downgrade.refusal_by(machine.agent):
         return [*notes, refusal]
     if not listed.updates:
-        rule = f"A careful patch saves the packages of dpkg that it replaces, for {SAVED_FOR.days} days."
+        rule = f"A careful patch saves the packages of dpkg and the images that it replaces, for {SAVED_FOR.days} days."
         instead = "Otherwise install an older version by hand, or go back to a snapshot or backup."
         return [*notes, f"{machine.name} has no update to take back. {rule} {instead}"]
     if listed.symptoms:

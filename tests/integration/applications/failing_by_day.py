@@ -1,6 +1,6 @@
 """An image fails by day, and the command in the mail takes it back after its snapshot and its saved copy have gone.
 
-``python -m tests.integration.applications.failing_by_day HOME`` runs in the namespaces of ``benchmarks._verdicts.site``.
+``python -m tests.integration.applications.failing_by_day HOME`` runs in namespaces of its own.
 """
 
 import json
@@ -27,7 +27,7 @@ OFFER = re.compile(r"'nanny-ops (patch downgrade \S+ image:[^']+)'")
 def play(opened: Site, guest: DockerGuest, mails: list[str]) -> dict[str, str]:
     def succeed(line: str) -> str:
         done = opened.command(*shlex.split(line))
-        print(f"$ {line}\n{done.stderr}{done.stdout}", file=sys.stderr)
+        sys.stderr.write(f"$ {line}\n{done.stderr}{done.stdout}")
         assert done.returncode == 0
         return done.stdout
 
@@ -48,8 +48,7 @@ def play(opened: Site, guest: DockerGuest, mails: list[str]) -> dict[str, str]:
     succeed(f"patch downgrade {guest.vmid}")
     (command, *_) = until(lambda: OFFER.findall(" ".join(" ".join(mails).split())), "a mail's offer", seconds=START)
 
-    for snapshot in json.loads(succeed("snapshot list --json")):
-        succeed(f"snapshot remove {snapshot['name']} --yes")
+    succeed(f"snapshot prune --guest {guest.vmid} --keep 0 --watch")
     until(lambda: not json.loads(succeed("snapshot list --json")), "the snapshot is gone", pause=2)
     seen["saved"] = guest.sh(f"docker image prune --force >/dev/null; {SAVED}")
     seen["saved_after_prune"] = guest.sh(f"docker image prune --all --force >/dev/null; {SAVED}")

@@ -33,7 +33,7 @@ COLUMNS: dict[str, Column] = {
 #: The services that a row names.
 NAMED = 4
 _BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
-PACKAGES_HELP = "Binary or source packages, or NAME=VERSION with the version to remove. Without any, list the updates."
+PACKAGES_HELP = "Packages, image:NAME, or NAME=VERSION with the version to remove. Without any, list the updates."
 Words = list[str] | None
 
 

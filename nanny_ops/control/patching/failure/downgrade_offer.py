@@ -11,7 +11,7 @@ from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.fleet.store import patch_status_store, selection_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import hold
+from nanny_ops.control.patching import hold, image
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import downgrade_search, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
@@ -23,7 +23,7 @@ from nanny_ops.diagnosis import foreign_words
 from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
-from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.image_name import is_image, names_one_image
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
@@ -65,11 +65,17 @@ def command(named: str, *words: str) -> str:
 
 
 def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
-    """Return the command that installs downgraded updates again, and nothing else."""
+    """Return the command that installs downgraded updates again; only with an image does it install others too."""
     packages = [one for update in updates for one in update.packages]
-    names = ",".join(one.name for one in packages if one.is_upgrade and is_package(one.name))
+    names = ",".join(one.name for one in packages if one.is_upgrade and is_plain_name(one.name))
     removal = [] if all(one.is_upgrade for one in packages) else ["--dist-upgrade"]
-    return shlex.join(["nanny-ops", "patch", named, *removal, "--only", names, "--include-held", names])
+    choice = ["--images"] if any(is_image(one.name) for one in packages) else ["--only", names]
+    return shlex.join(["nanny-ops", "patch", named, *removal, *choice, "--include-held", names])
+
+
+def is_plain_name(name: str) -> bool:
+    """Return whether a name from a guest is that of a package or an image, and so can stand in a command."""
+    return is_package(name) or names_one_image(name)
 
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
@@ -85,8 +91,6 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
 
 
 def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    if known.suspects and is_image(known.suspects[0][0]):  # the search would only try innocent packages
-        return Offer()
     likely = [one.name for one in known.blame.likely if one.is_installed]
     suspects = [one.name for one in known.blame.suspects if one.is_installed and not one.foreign]
     return of(tx, place, named, likely, known.since, suspects)
@@ -123,7 +127,9 @@ def of(
     status = patch_status_store.find(tx, *place)
     record = recent_updates.record_of(status)
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
-    recent = [one for one in recent_updates.of(tx, status) if is_package(one.source)]
+    recent = [one for one in recent_updates.of(tx, status) if is_plain_name(one.source)]
+    if status is not None and any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
+        recent = [one for one in recent if not is_image(one.source)]
     updates = [one for one in recent if record.tried.get(one.source, EPOCH) <= since]
     if status is None or not updates or not _is_allowed(tx, status):
         return Offer()
@@ -134,8 +140,10 @@ def of(
     scope = downgrade_search.scope([*suspected, *updates], _holds(tx, status, updates, seen_at), seen_at)
     left_out = {one.source: scope.left_out[one.source] for one in suspected if one.source in scope.left_out}
     known = [*recent, *(one.update for one in record.downgraded)]
-    unlisted = [name for name in names if is_package(name) and not downgrade.named(known, [name])]
+    unlisted = [name for name in names if is_plain_name(name) and not downgrade.named(known, [name])]
     left_out |= dict.fromkeys(unlisted, downgrade_search.NO_DOWNGRADE)
+    if likely and is_image(likely[0]) and likely[0] in unlisted:  # the search would only try innocent packages
+        return Offer()
     if downgrade.named(suspected, likely):
         found = _with_likely(target, suspected[0], scope.tried, left_out)
     else:
@@ -147,7 +155,7 @@ def of(
 
 def _with_likely(target: _Target, update: RecentUpdate, tried: Sequence[str], left_out: dict[str, str]) -> Offer:
     own = _of_suspect(update, target)
-    if set(tried) <= {update.source}:
+    if set(tried) <= {update.source} or is_image(update.source):
         return own
     search = f"If that update is not the cause, '{target.command('--search')}' tries the others."
     others = {name: why for name, why in left_out.items() if name != update.source}
@@ -207,5 +215,14 @@ def _holds(tx: Tx, status: Upkeep, updates: Sequence[RecentUpdate], now: datetim
 
 
 def _is_allowed(tx: Tx, status: Upkeep) -> bool:
-    agent = tx.found(("downgrading agent", status.agent_id), lambda: agent_store.find(tx, status.agent_id or ""))
+    agent = _agent(tx, status)
     return agent is None or patch_downgrade.is_allowed(tx, agent, target_key.parse(status.target).vmid or "host")
+
+
+def _allows_images(tx: Tx, status: Upkeep) -> bool:
+    agent = _agent(tx, status)
+    return agent is None or not image.obstacle(tx, agent)
+
+
+def _agent(tx: Tx, status: Upkeep) -> agent_store.Agent | None:
+    return tx.found(("downgrading agent", status.agent_id), lambda: agent_store.find(tx, status.agent_id or ""))

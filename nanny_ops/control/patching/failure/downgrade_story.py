@@ -13,7 +13,6 @@ from nanny_ops.control.patching.failure.downgrade_offer import Offer
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.control.support.validators import is_package
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.regression import COUNTED, FAILS
@@ -82,7 +81,7 @@ def _restart_and_check(services: Sequence[StaleService], place: Place, named: st
 
 def _since(status: Upkeep | None, since: datetime) -> list[Downgraded]:
     found = recent_updates.record_of(status).downgraded
-    return [one for one in found if one.at >= since and is_package(one.update.source)]
+    return [one for one in found if one.at >= since and downgrade_offer.is_plain_name(one.update.source)]
 
 
 def _sources(done: Sequence[Downgraded]) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from nanny_ops.control.applications.status import Known
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import package_set_store, patch_status_store
@@ -24,7 +25,8 @@ from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.patch_report import PatchReport, restored
 
 #: The key in the body of a patch status.
@@ -137,11 +139,13 @@ def _still_downgraded(tx: Tx, status: Upkeep, record: DowngradeRecord) -> list[D
     if not record.downgraded or (found := inventory(tx, status)) is None:
         return record.downgraded
     present = {(one.name, one.version) for one in found.packages}
-    return [
-        one
-        for one in record.downgraded
-        if any((bare_name(package.name), package.old_version) in present for package in one.update.packages)
-    ]
+
+    def is_installed(package: ReplacedPackage) -> bool:
+        if is_image(package.name):
+            return package.old_version in Known.of(status).digests(package.name)
+        return (bare_name(package.name), package.old_version) in present
+
+    return [one for one in record.downgraded if any(map(is_installed, one.update.packages))]
 
 
 def _put(tx: Tx, status: Upkeep, record: DowngradeRecord) -> None:

@@ -12,6 +12,9 @@ from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.image_name import DIGEST, as_package
 from nanny_ops.protocol.text import clock
 
+#: The bytes below which no image is saved on a storage; other guests share it, and a guest's ``df`` does not show it.
+MIN_STORAGE_FREE = 10 * 1024**3
+
 
 def remember(context: JobContext) -> None:
     """Add the images of a patch to the node's record; a failure of that is none of the patch."""
@@ -36,7 +39,7 @@ def settle(context: JobContext) -> None:
     facts = context.journal.facts
     if context.job.dry_run or not facts.has_docker or facts.rolled_back or (entries := _recent(context)) is None:
         return
-    if facts.storage_free:  # a tight storage, which the guest's own df does not show
+    if 0 < facts.storage_free < MIN_STORAGE_FREE:
         entries = []
     saved_tags.keep_only(context.target, [one for entry in entries for one in entry.images])
 

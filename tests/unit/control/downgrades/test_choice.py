@@ -59,7 +59,7 @@ def test_a_name_is_skipped_if_it_has_another_version_or_is_downgraded_already(
         ("db", "", "--allow-vendor"),
         ("vim:i386", "apt", "No careful patch"),
         ("tsl", "apt", "Did you mean tls"),
-        ("redis:7", "apt", "An image"),
+        ("redis:7", "apt", "older tag"),
         ("tls", "dnf", "dnf downgrade"),
         ("libc:i386", "apt", "is not saved"),
     ],

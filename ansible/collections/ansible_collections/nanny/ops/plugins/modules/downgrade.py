@@ -43,6 +43,7 @@ options:
   packages:
     description:
       - Names of binary or source packages. All packages of a source go back together.
+      - An image of a Compose project is named as in V(image:nginx), and needs O(allow_vendor).
       - In a playbook that runs again, write C(NAME=VERSION) with the harmful version.
         A name alone would also take the corrected version back.
       - Unlike with apt, the version is the one to remove. With the version to go back to, the task fails and says so.

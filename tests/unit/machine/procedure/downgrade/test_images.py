@@ -1,0 +1,131 @@
+"""What the node's record allows for images; tests/integration/applications has the real engine."""
+
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from nanny_ops.machine.interface.plan import Plan
+from nanny_ops.machine.procedure.applications import discovery, pull, recreation, saved_tags
+from nanny_ops.machine.procedure.downgrade import image_saving, ordered
+from nanny_ops.machine.procedure.downgrade.record import Record
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.job_facts import ProjectWork
+from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.trust import downgrade as trust
+from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.application import Applications, ImagePlan, ImageUpdate, Project, Service
+from nanny_ops.protocol.patch_report import Protection
+from tests.unit.machine.procedure.stage import Play
+
+pytestmark = pytest.mark.safeguard
+OLD, NEW, OTHER = (f"sha256:{digit * 64}" for digit in "123")
+APP = "image:app:latest"
+UPDATE = ImageUpdate(
+    project="shop", service="web", image="app:latest", image_id=NEW, digest=NEW, old_image_id=OLD, old_digest=OLD
+)
+
+
+class Guest:
+    """A patch has given its one service the image ``NEW``."""
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.play, self.directory, self.jobs = Play(directory), directory, 0
+        self.runs, self.local, self.pulled, self.days, self.system = NEW, [OLD, NEW], OLD, 0, "a"
+        self.protection = Protection(kind="snapshot", name="new", ours=True)
+        monkeypatch.setattr(discovery, "discover", self._discover)
+        monkeypatch.setattr(image_saving, "system_of", lambda _: self.system)
+        monkeypatch.setattr(pull, "details", lambda *_: {key: pull.Details(id=key) for key in self.local})
+        monkeypatch.setattr(pull, "pull", lambda *_: pull.Pulled(OLD, pull.Details(id=self.pulled)))
+        monkeypatch.setattr(
+            recreation.Planner,
+            "work_for",
+            lambda _, project, new: ProjectWork(project=project.name, updates=new, has_outside_data=False),
+        )
+        self.patch(UPDATE)
+
+    def context(self, **plan: Any) -> JobContext:
+        self.jobs += 1
+        self.play.plan, self.play.job_dir = Plan(**plan), self.directory / "jobs" / str(self.jobs)
+        self.play.job_dir.mkdir(parents=True)
+        context = self.play.context()
+        job = replace(context.job, job_id=f"op-{self.jobs}", images=ImagePlan(), plan=self.play.plan)
+        now = context.now() + timedelta(days=self.days)
+        return replace(context, job=job, pmxcfs=self.directory / "pve", now=lambda: now)
+
+    def patch(self, update: ImageUpdate) -> None:
+        context, self.runs = self.context(save_packages=True), update.image_id
+        context.remember(changed_images=[update])
+        image_saving.remember(context)
+
+    def downgrade(self, **fields: Any) -> None:
+        order = downgrade.Downgrade(**{"packages": [APP], "allow_vendor": True} | fields)
+        context = self.context(downgrade=order)
+        context.remember(protection=self.protection)
+        ordered.check(context, order)
+        ordered.begin(context, order)
+        self.runs = context.journal.facts.image_work[0].updates[0].image_id
+
+    def _discover(self, *_: Any, **__: Any) -> discovery.Found:
+        services = [Service(name="web", image="app:latest", image_id=self.runs)]
+        return discovery.Found(Applications(projects=[Project(name="shop", services=services)]))
+
+
+@pytest.fixture
+def guest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Guest:
+    return Guest(tmp_path, monkeypatch)
+
+
+def test_an_image_goes_back_one_step_only(guest: Guest) -> None:
+    guest.patch(replace(UPDATE, old_image_id=NEW, old_digest=NEW, image_id=OTHER, digest=OTHER))
+    guest.downgrade()
+    assert guest.runs == NEW
+    with pytest.raises(StepFailed, match="No container has"):
+        guest.downgrade()
+
+
+@pytest.mark.parametrize(
+    ("state", "order", "reason"),
+    [
+        ({}, {"allow_vendor": False}, "migrated"),
+        ({}, {"packages": [f"image:app@{OTHER}"]}, "No container has"),
+        ({}, {"patch_ids": ["other"]}, "Another patch"),
+        ({"days": 15}, {}, "No container has"),
+        ({"runs": OTHER}, {}, "No container has"),
+        ({"system": "b"}, {}, "Another system"),
+        ({"protection": None}, {}, "new snapshot"),
+        ({"local": [NEW], "pulled": OTHER}, {}, "another image"),
+    ],
+)
+def test_the_node_refuses_what_its_record_does_not_allow(guest: Guest, state: dict, order: dict, reason: str) -> None:
+    vars(guest).update(state)
+    with pytest.raises(StepFailed, match=reason):
+        guest.downgrade(**order)
+
+
+@pytest.mark.parametrize(("images", "downgrades"), [(True, True), (True, False), (False, True)])
+def test_the_policy_must_allow_images_and_downgrades(guest: Guest, images: bool, downgrades: bool) -> None:
+    job = guest.context(downgrade=downgrade.Downgrade(packages=[APP])).job
+    assert (not trust.refusal(Policy(images=images, downgrades=downgrades), job)) == (images and downgrades)
+
+
+def test_no_image_goes_back_unattended_or_is_in_the_record_of_older_agents(guest: Guest) -> None:
+    context = guest.context()
+    (update,) = image_saving.recent_updates(context)
+    assert downgrade.unattended([APP], [update], context.now())[0] == []
+    assert Record.of(context).read() == []
+
+
+@pytest.mark.parametrize(("days", "storage_free", "kept"), [(13, 0, [UPDATE]), (15, 0, []), (1, 2**30, [])])
+def test_an_image_is_saved_for_two_weeks_if_its_storage_has_room(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, days: int, storage_free: int, kept: list[ImageUpdate]
+) -> None:
+    guest.days, calls = days, []
+    monkeypatch.setattr(saved_tags, "keep_only", lambda _, updates: calls.append(updates))
+    context = guest.context()
+    context.remember(has_docker=True, storage_free=storage_free)
+    image_saving.settle(context)
+    assert calls == [kept]
