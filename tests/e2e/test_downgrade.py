@@ -151,6 +151,14 @@ def test_a_search_waits_for_the_restart_of_a_spared_service_and_its_command_work
     succeed(site, re.findall(r"Run 'nanny-ops ([^']+)'", result)[0])
     assert "The symptom has ended." in succeed(site, search)
 
+    pin_file = guest.container.rootfs / PIN_FILE.lstrip("/")
+    assert "libtill-perl" in pin_file.read_text()
+    listing = " ".join(succeed(site, f"patch downgrade {vmid}").split())
+    succeed(site, re.findall(r"'nanny-ops ([^']+--include-held[^']+)'", listing)[0] + " --yes")
+    assert guest.sh("dpkg-query -W libtill-perl").split() == ["libtill-perl", "1.0-2"]
+    assert not pin_file.exists()
+    assert "libtill-perl" not in succeed(site, "hold list")
+
 
 @pytest.mark.parametrize("site", [2], indirect=True)
 def test_orders_straight_after_a_migration_are_done_on_the_new_node(site: Site) -> None:

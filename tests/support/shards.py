@@ -64,7 +64,7 @@ SHARDS = (
             *_tests("integration/control/chat", "chat_browser"),
             *_tests("integration/control", "console_browser", "cve_browser", "first_night_browser", "join_browser"),
             *_tests("integration/control", "sub_path_browser", "maintenance_console", "notification_console"),
-            *_tests("integration/control", "rollout_console", "schedule_pages"),
+            *_tests("integration/control", "rollout_console", "schedule_pages", "downgrade_browser"),
         ),
     ),
     Shard(
