@@ -13,8 +13,8 @@ pinned_versions() {
 write_pins() { # name and version on each line of stdin
     set -- "$preference_parts/$downgrade_pins" "$(sort -u | awk '
         NR == 1 {
-            print "Explanation: nanny-ops keeps these versions out: each was rolled back, downgraded or held for harm on another"
-            print "Explanation: machine, or lies before such a version. Newer versions are installed as usual."
+            print "Explanation: nanny-ops keeps these versions out after a failed or undone update, here or on another machine."
+            print "Explanation: Older updates of those packages stay out too. Newer versions are installed as usual."
             print "Explanation: \"nanny-ops hold list\" says why. A pin goes with the first patch after its hold has ended."
             print "Explanation: Patches overwrite this file. If you no longer use nanny-ops, you may delete it."
         }

@@ -50,6 +50,8 @@ class FleetOverview:
     to_repair: list[str] = field(default_factory=list)
     #: The updates that are held back, each with the names of the guests and hosts that go without it.
     held: dict[str, list[str]] = field(default_factory=dict)
+    #: The part of ``held`` that waits for a pin or hold in a target's package manager, which nanny-ops cannot release.
+    pinned: dict[str, list[str]] = field(default_factory=dict)
     #: The last twelve weeks, as one line.
     history: str = ""
     #: How many of the failed ``orders`` are patches that were rolled back, as the tries of a good night are.

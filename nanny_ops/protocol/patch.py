@@ -297,6 +297,8 @@ class PatchOperation(PatchOptions):
     #: Whether an order has rebooted its target since, which ends the reboot and the restarts that its report asks for.
     #: False in lists.
     rebooted_since: bool = False
+    #: Whether ``advice`` knows more of the cause than the verdict's suspect, as after tries.
+    is_suspect_outdated: bool = False
     #: Further details of the run; null in lists and if there are none.
     report: PatchReport | None = None
 

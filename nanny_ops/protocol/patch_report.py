@@ -76,6 +76,8 @@ class RemainingPackage:
         return bool(self.removes) and not self.needs
 
 
+#: The values of ``RemainingPackage.why`` for a hold or pin that somebody else has set in the package manager.
+BY_PACKAGE_MANAGER = ("held", "pinned")
 #: The codes of a :class:`Caution` that the verdict has as reasons.
 REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
 #: Likewise, for a release that would remove a package; ``--only`` with the caution's package stands for all of it.

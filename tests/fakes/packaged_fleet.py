@@ -97,6 +97,8 @@ class Guest:
     #: Its pin file, and whether its node may add to that.
     pins: list[str] = field(default_factory=list)
     takes_pins: bool = True
+    #: The packages that somebody else has pinned in its apt.
+    pinned: set[str] = field(default_factory=set)
 
 
 class PackagedFleet(ScheduledFleet):
@@ -208,6 +210,7 @@ class PackagedFleet(ScheduledFleet):
         guest, spec = self.guests[job.machine.name], job.order.request_as(PatchSpec)
         due = {name: self.newest[name] for name, version in guest.has.items() if version < self.newest[name]}
         why = {name: _why_left(spec, name, version) for name, version in due.items()}
+        why |= dict.fromkeys(guest.pinned, "pinned")
         while kept := [name for name in due if not why[name] and why.get(guest.needs.get(name, ""))]:
             why |= dict.fromkeys(kept, "kept_back")
         new = {name: version for name, version in due.items() if not why[name]}

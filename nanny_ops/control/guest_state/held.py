@@ -22,6 +22,8 @@ class HeldUpdates:
 
     #: The ids of the machines that go without each update.
     updates: dict[str, set[str]]
+    #: The part of these that waits for a pin or hold in the package manager.
+    pinned: dict[str, set[str]]
     #: By the id of a machine, the number of its security fixes that are held, or of which its own item tells.
     fixes: dict[str, int]
 
@@ -38,11 +40,14 @@ def find(
             updates[held_versions.describe([(suspect.package, suspect.version)])].add(machine.id)
             names[machine.id].add(suspect.package)
     fixes = defaultdict[str, set[str]](set)
+    pinned = defaultdict[str, set[str]](set)
     for key, chosen in holds.by_id.items():
         fixes[key].update(chosen.security)
         if key in machines.by_id and key not in unpatched:
             for name in (*chosen.security, *chosen.overdue, *chosen.others):
                 updates[name].add(key)
+            for name in chosen.pinned:
+                pinned[name].add(key)
     wanted = package_store.PackageFilter(pending=True, security=True)
     for row in package_store.list_targets(tx, teams, wanted) if names else ():
         key = row.agent_id if row.target == "host" else row.guest_id or ""
@@ -51,7 +56,9 @@ def find(
             held = held | waiting_for(held, restored(patch_store.report_of(tx, row.operation_id) or {}).left)
         if row.name in held:
             fixes[key].add(row.name)
-    return HeldUpdates(updates=dict(updates), fixes={key: len(some) for key, some in fixes.items()})
+    return HeldUpdates(
+        updates=dict(updates), pinned=dict(pinned), fixes={key: len(some) for key, some in fixes.items()}
+    )
 
 
 def count_others(tx: Tx, entries: Collection[Entry], holds: ChosenHolds) -> dict[str, int]:

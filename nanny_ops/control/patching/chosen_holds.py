@@ -15,11 +15,11 @@ from nanny_ops.control.patching.store import offered_store, package_store, patch
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
-from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER, restored
 from nanny_ops.protocol.verdict import TargetVerdict
 
 #: As in ``RemainingPackage.why``: held or pinned in the package manager, excluded in the order, or a hold of nanny-ops.
-CHOSEN = ("held", "pinned", "excluded", "exception")
+CHOSEN = (*BY_PACKAGE_MANAGER, "excluded", "exception")
 
 
 def waiting_in(tx: Tx, order_id: str, holds: Collection[str]) -> set[str]:
@@ -42,6 +42,8 @@ class Held:
     others: list[str] = field(default_factory=list)
     #: Security fixes that have waited for too long; they are in neither list above.
     overdue: list[str] = field(default_factory=list)
+    #: Those of all three lists that wait for a pin or hold in the package manager. A hook may have set that.
+    pinned: set[str] = field(default_factory=set)
 
     def without(self, verdict: TargetVerdict) -> TargetVerdict:
         """Return a verdict without its warning of security updates, if that is only about these."""
@@ -92,6 +94,12 @@ class ChosenHolds:
         first_seen = offered_store.first_seen(tx, team_id, {row.name for row in rows if row.security})
         orders = {row.operation_id: active[row.agent_id, row.target] for row in rows if row.left_because == KEPT_BACK}
         waiting = {(order_id, name) for order_id, holds in orders.items() for name in waiting_in(tx, order_id, holds)}
+        with_own_holds = {
+            (row.agent_id, row.target)
+            for row in rows
+            if row.left_because not in BY_PACKAGE_MANAGER
+            and _is_chosen(row.name, row.left_because, active[row.agent_id, row.target])
+        }
         for row in rows:
             is_chosen = _is_chosen(row.name, row.left_because, active[row.agent_id, row.target])
             if not is_chosen and (row.operation_id, row.name) not in waiting:
@@ -99,6 +107,8 @@ class ChosenHolds:
             held = self._by_target.setdefault((row.agent_id, row.target), Held())
             if key := row.agent_id if row.target == "host" else row.guest_id:
                 self.by_id[key] = held
+            if row.left_because in BY_PACKAGE_MANAGER or (row.agent_id, row.target) not in with_own_holds:
+                held.pinned.add(row.name)
             if not row.security:
                 held.others.append(row.name)
             elif row.guest_id in alone:

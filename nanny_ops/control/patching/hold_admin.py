@@ -27,6 +27,7 @@ from nanny_ops.protocol.operation import Status
 from nanny_ops.protocol.package_exception import ExceptionRequest, PackageException, UnaffectedOrder
 from nanny_ops.protocol.patch_batch import Select
 from nanny_ops.protocol.patch_order import MAX_HOLDS, HoldScope
+from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.text.clock import parse_stamp, stamp, stamp_optional
 from nanny_ops.protocol.text.plural import first_of
 
@@ -82,8 +83,21 @@ def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
     """Return an exception of one of the person's teams. Raises NotFound."""
     found = hold_store.get(tx, key, person.teams)
     if found is None:
-        raise NotFound(f"There is no hold '{key[:64]}'.")
+        raise NotFound(f"There is no hold '{key[:64]}'.{_pin_hint(tx, person, key)}")
     return found
+
+
+def _pin_hint(tx: Tx, person: Person, name: str) -> str:
+    """Return a further sentence if a package manager keeps this package back."""
+    wanted = package_store.PackageFilter(pending=True, left_because=BY_PACKAGE_MANAGER)
+    rows = [row for row in package_store.list_targets(tx, person.teams, wanted) if row.name == name]
+    if not rows:
+        return ""
+    where = first_of(sorted({row.guest_name or row.hostname for row in rows}), MAX_NAMED)
+    return (
+        f" It is pinned or held in the package manager of {where}, and can only be released there; "
+        "for apt, see /etc/apt/preferences.d and 'apt-mark showhold'."
+    )
 
 
 def remove(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage:

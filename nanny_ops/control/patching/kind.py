@@ -209,6 +209,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
         advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
+        found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
         if _has_guessed_wrong(order, report):
             advice = ["The system of this VM was unknown, and has now been read. Order again to use its own script."]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))

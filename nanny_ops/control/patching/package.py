@@ -148,13 +148,22 @@ def _finished(changes: Iterable[PackageChange], report: PatchReport) -> dict[str
     return {change.name: change for change in changes if change.name not in unfinished}
 
 
-def describe_left(tx: Tx, agent_id: str, target: str, report: PatchReport | None = None) -> str:
+def describe_left(
+    tx: Tx, agent_id: str, target: str, report: PatchReport | None = None, held: Mapping[str, str] | None = None
+) -> str:
     """Say which security fixes the last orders have left uninstalled, and why; empty if there are none.
 
-    The last order's ``report`` adds the reason of a hold, and what keeps a package back.
+    The last order's ``report`` adds the reason of a hold, and what keeps a package back. ``held`` has the reasons
+    of the suspects that a dry run has listed, and that a patch would leave.
     """
     details = {item.name: item.reason for item in (report.left if report else ())}
-    left = [row for row in package_store.pending_of(tx, agent_id, target) if row.left_because and row.installed]
+    left = []
+    for row in package_store.pending_of(tx, agent_id, target):
+        if row.installed and row.left_because:
+            left.append(row)
+        elif row.installed and held and row.name in held:
+            left.append(replace(row, left_because="exception"))
+            details[row.name] = held[row.name]
     fixes, unrated = ([row for row in left if row.security is rating] for rating in (True, None))
     return " ".join(
         f"{start} {_name_with_reasons(rows, details)}."

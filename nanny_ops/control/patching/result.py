@@ -29,7 +29,7 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history, pinning, recent_updates, undone_patch
+from nanny_ops.control.patching.failure import failure_history, pinning, recent_updates, undone_patch, withholding
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -239,10 +239,12 @@ def _remember(
     snapshot_update.remember(tx, ended, metadata.report, now)
     has_looked = (ended.status == Status.COMPLETED or ended.outcome == Outcome.PARTIAL) and not is_void
     is_complete = has_looked and changes is not None and package.covers_all_packages(ended)
-    status_update.remember(tx, ended, report, now, is_complete=is_complete)
+    place = status_update.place(tx, ended)
+    held = withholding.reasons(tx, ended.team_id, place) if ended.spec.mode == "dry-run" else {}
+    status_update.remember(tx, ended, report, now, is_complete=is_complete, held=held)
     recent_updates.remember_restarts(tx, ended)
     recent_updates.remember(tx, ended, report, now)
-    pinning.remember(tx, status_update.place(tx, ended), ended.request_as(PatchSpec), report)
+    pinning.remember(tx, place, ended.request_as(PatchSpec), report)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
     undone_patch.after_result(tx, ended, now)

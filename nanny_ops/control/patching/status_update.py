@@ -1,6 +1,6 @@
 """How every dry run and patch, including scheduled scans, updates the patch status of its target."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any
@@ -52,12 +52,20 @@ _LASTING_CAUTIONS = (LEFT_FOR_NODE, REPLACEMENT_LEFT, AUTOMATIC_UPDATES, NOT_CHE
 _OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
 
 
-def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime, *, is_complete: bool) -> None:
+def remember(
+    tx: Tx,
+    order: StoredOrder,
+    report: PatchReport | None,
+    now: datetime,
+    *,
+    is_complete: bool,
+    held: Mapping[str, str] | None = None,
+) -> None:
     """Store the result of a patch; ``is_complete`` says that all packages of the target were checked."""
     before = _before(tx, order)
     succeeded = order.outcome in GOOD or order.outcome == Outcome.CANCELLED
     problem = "" if succeeded else _problem(order)[:1000]
-    left = package.describe_left(tx, order.agent_id, order.target, report)
+    left = package.describe_left(tx, order.agent_id, order.target, report, held)
     body = {**before.body, **_report_fields(report), "not_installed": left}
     body.pop(CHECK_DUE, None)
     if report is not None and (report.cautions_of(NEXT_BOOT) or NEXT_BOOT in body):

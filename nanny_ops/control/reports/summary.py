@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from nanny_ops.control.patching.chosen_holds import Held
 from nanny_ops.control.reports import patched
 from nanny_ops.control.reports.ends import own_item
 from nanny_ops.control.reports.ends.entry import PENDING, Entry
@@ -98,15 +99,20 @@ def left_alone(entries: Sequence[Entry]) -> Iterator[ReportItem]:
 
 
 def chosen(entries: Sequence[Entry]) -> Iterator[ReportItem]:
-    """Yield one line for all that the admin has held back; a guest that is left alone has its own."""
+    """Yield a line for the admin's holds, and one for pins; a guest that is left alone has its own."""
     entries = [entry for entry in entries if entry.left_out not in kept_by.REMARKS and not entry.is_excluded]
-    security = sorted({name for entry in entries for name in entry.chosen.security})
-    others = sorted({name for entry in entries for name in entry.chosen.others} - set(security))
-    if security or others:
-        fixes = f" ({counted(len(security), 'security fix')})" if security else ""
-        yield ReportItem(
-            name=f"On hold as you chose: {first_of(security + others, NAMED)}{fixes}", path="/console/holds"
-        )
+    held = [entry.chosen for entry in entries]
+    if names := _held_names(held, are_pinned=False):
+        yield ReportItem(name=f"On hold as you chose: {names}", path="/console/holds")
+    if names := _held_names(held, are_pinned=True):
+        yield ReportItem(name=f"Pinned or held in the package manager: {names}")
+
+
+def _held_names(held: Sequence[Held], *, are_pinned: bool) -> str:
+    security = {name for one in held for name in one.security if (name in one.pinned) == are_pinned}
+    others = {name for one in held for name in one.others if (name in one.pinned) == are_pinned}
+    fixes = f" ({counted(len(security), 'security fix')})" if security else ""
+    return first_of([*sorted(security), *sorted(others - security)], NAMED) + fixes
 
 
 def findings(by_kind: Sequence[Sequence[Finding]]) -> Iterator[ReportItem]:

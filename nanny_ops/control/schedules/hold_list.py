@@ -42,10 +42,10 @@ def page(
 
 def get(tx: Tx, person: Person, key: str, now: datetime, target_id: str = "") -> PackageException:
     """Return a hold of either kind. Raises NotFound."""
-    if target_id:
-        return _of_suspect(_suspect_on(tx, person, key, target_id))
-    if suspect := _suspect(tx, person, key):
-        return _of_suspect(suspect)
+    suspect = _suspect_on(tx, person, key, target_id) if target_id else _suspect(tx, person, key)
+    if suspect:
+        siblings = _siblings(tx, suspect, for_all=not target_id)
+        return replace(_of_suspect(suspect), released_with=[one.package for one in siblings])
     return of_user(tx, hold_admin.visible(tx, person, key), now)
 
 
@@ -55,16 +55,14 @@ def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | Pa
     if suspect is None:
         return hold_admin.remove(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
-    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=True))
-    return _released(tx, suspect, now)
+    return _release(tx, suspect, now, "")
 
 
 def release_for(tx: Tx, person: Person, key: str, target_id: str, now: datetime) -> PackageException:
     """Release a suspect for one guest or agent; it stays held for the others. Raises NotFound, Forbidden."""
     suspect = _suspect_on(tx, person, key, target_id)
     person.require(suspect.team_id, "operator", "patch")
-    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=False))
-    return _released(tx, suspect, now, target=target_id)
+    return _release(tx, suspect, now, target_id)
 
 
 def plan_release(tx: Tx, person: Person, key: str, target_id: str) -> list[suspect_release.Change]:
@@ -73,11 +71,20 @@ def plan_release(tx: Tx, person: Person, key: str, target_id: str) -> list[suspe
     return _plan(tx, suspect, for_all=not target_id) if suspect else []
 
 
-def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[suspect_release.Change]:
-    version = (suspect.package, suspect.version)
+def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspect]:
+    """Return the holds that end with this one, since a package seldom installs without the others of its source."""
+    held = held_suspects.of_teams(tx, [suspect.team_id])
+    siblings = [one for one in held if (one.package, one.version) in suspect.siblings]
     if for_all:
-        return suspect_release.for_all(tx, suspect.team_id, version, suspect.undone_on)
-    return [suspect_release.for_one(tx, place, version) for place in suspect.targets]
+        return [one for one in siblings if one.undone_on == suspect.undone_on]
+    return [one for one in siblings if one.targets.keys() & suspect.targets.keys()]
+
+
+def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[suspect_release.Change]:
+    versions = [(one.package, one.version) for one in (suspect, *_siblings(tx, suspect, for_all=for_all))]
+    if for_all:
+        return suspect_release.for_all(tx, suspect.team_id, versions, suspect.undone_on)
+    return [suspect_release.for_one(tx, place, versions) for place in suspect.targets]
 
 
 def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect:
@@ -88,11 +95,15 @@ def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect
     raise NotFound("No such suspect is held for this target; 'nanny-ops hold list' shows all.", field="target_id")
 
 
-def _released(tx: Tx, suspect: HeldSuspect, now: datetime, **more: str) -> PackageException:
-    held = _of_suspect(suspect)
-    detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
-    audit.note(tx, "exception.remove", suspect.id, now, suspect.team_id, **detail, **more)
-    return replace(held, active=False, removed_at=stamp(now), release_command="")
+def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str) -> PackageException:
+    siblings = _siblings(tx, suspect, for_all=not target_id)
+    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=not target_id))
+    where = {"target": target_id} if target_id else {}
+    for held in map(_of_suspect, (suspect, *siblings)):
+        detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
+        audit.note(tx, "exception.remove", held.id, now, suspect.team_id, **detail, **where)
+    names = [one.package for one in siblings]
+    return replace(_of_suspect(suspect), active=False, removed_at=stamp(now), release_command="", released_with=names)
 
 
 def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:

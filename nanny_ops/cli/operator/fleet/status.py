@@ -57,6 +57,7 @@ def status(seen: Seen = None, as_json: AsJson = False) -> None:
 
 
 def _summary(found: FleetOverview) -> dict[str, str]:
+    held = {name: [one for one in on if one not in found.pinned.get(name, ())] for name, on in found.held.items()}
     return {
         "agents": f"{found.healthy_agents} of {found.agents} healthy",
         "guests": _parts(found.guests, {"running": "running"}),
@@ -69,9 +70,14 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "to repair": first_of(found.to_repair, NAMED),
         "handled": "; ".join(item.title for item in found.handled),
         "new errors": "\n".join(found.weak_symptoms),
-        "held back": first_of([f"{name} ({first_of(on, NAMED)})" for name, on in found.held.items()], NAMED),
+        "held back": _with_targets(held),
+        "pinned": _with_targets(found.pinned),
         "last 12 weeks": found.history,
     }
+
+
+def _with_targets(updates: dict[str, list[str]]) -> str:
+    return first_of([f"{name} ({first_of(on, NAMED)})" for name, on in updates.items() if on], NAMED)
 
 
 def _orders(found: FleetOverview) -> str:

@@ -285,10 +285,10 @@ def remove(exception: Key, where: Where = "") -> None:
         before = client.exceptions(short_id.MAX_SEARCHED, active="true")
         *twins, ended = [_release(client, key, where) for key in _hold_ids(client, exception, where)]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    others = [hold for hold in active if _covers(hold, ended.package)]
+    others = [hold for hold in active if any(_covers(hold, name) for name in (ended.package, *ended.released_with))]
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
-        typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
+        typer.echo(printable(f"{ended.label} is released{ended.with_siblings}.{following} {ended.reason}"))
         if ended.pinned or ended.unpinned_on:
             typer.echo("Its pin in apt goes with the next patch.", err=True)
     else:

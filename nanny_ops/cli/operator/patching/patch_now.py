@@ -7,6 +7,7 @@ import shlex
 import uuid
 from contextlib import suppress
 from dataclasses import asdict, dataclass
+from fnmatch import fnmatchcase
 from typing import Annotated, Any
 
 import typer
@@ -33,6 +34,7 @@ from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFail
 from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
+from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.regression import FAILS, RegressionCheck
 from nanny_ops.protocol.rollout import MAX_TARGETS, SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
 
@@ -182,9 +184,19 @@ def _look(
     ended = _run(client, request, manner, DOING | {"patch": CHECKING})
     if ended is None:
         return exit_codes.DONE
-    code = _report(client, targets, ended, manner.fail_on, as_json=manner.as_json)
-    if targets and not manner.as_json:
-        _say_what_is_left(client, targets, policy)
+    if manner.as_json:
+        return _report(client, targets, ended, manner, policy)
+    lines = exclusion_prompt.describe([target.guest for target in targets])
+    if lines:
+        policy = policy | {"ignore_exclusion": True}
+    patch = _request(targets, policy, reboots=False) if targets else request | {"policy": policy | {"mode": "apply"}}
+    plan = None  # a dry run also lists suspects, and only the plan of the patch shows which it would leave
+    with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
+        plan = client.plan_rollout(patch)
+        lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
+    code = _report(client, targets, ended, manner, policy, plan)
+    if targets:
+        print_lines(lines, err=True)
     return code
 
 
@@ -195,7 +207,7 @@ def _patch(client: Client, targets: list[Target], request: dict[str, Any], manne
     ended = _run(client, request, manner, DOING)
     if ended is None:
         return exit_codes.DONE
-    code = _report(client, targets, ended, manner.fail_on, as_json=manner.as_json)
+    code = _report(client, targets, ended, manner, request["policy"])
     if not manner.as_json:
         print_lines(_repairs(plan, ended, accepts_loss=request["accept_loss"]))
     return code
@@ -292,15 +304,21 @@ def _how_to_install(plan: RolloutPlan) -> list[str]:
     return [f"To try what is held back, add --include-held {shlex.quote(names)}."] if names else []
 
 
-def _say_what_is_left(client: Client, targets: list[Target], policy: dict[str, Any]) -> None:
-    """Print after a dry run what the patch itself would leave, since a dry run also lists suspects."""
-    lines = exclusion_prompt.describe([target.guest for target in targets])
-    if lines:
-        policy = policy | {"ignore_exclusion": True}
-    with suppress(NannyError):  # the dry run has its result, and the patch will say why it is refused
-        plan = client.plan_rollout(_request(targets, policy, reboots=False))
-        lines += [*plan_words.left_updates(plan), *_how_to_install(plan)]
-    print_lines(lines, err=True)
+def _not_included(order: PatchOperation | None, patterns: list[str]) -> list[str]:
+    """Return a warning for each package that --include-held names in vain."""
+    return [
+        f"--include-held has no effect on {one.name}, which is {one.why} in the package manager; end that there."
+        for one in (order.report.left if order and order.report else ())
+        if one.why in BY_PACKAGE_MANAGER and any(fnmatchcase(one.name, pattern) for pattern in patterns)
+    ]
+
+
+def _held_back(plan: RolloutPlan | None, ended: RolloutTarget) -> list[str]:
+    for ring in plan.rings if plan else ():
+        for target in ring.targets:
+            if (target.target, target.node, target.name) == (ended.target, ended.node, ended.name):
+                return [package.name for package in target.held_back]
+    return []
 
 
 def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) -> list[RolloutTarget]:
@@ -321,13 +339,21 @@ def _follow(client: Client, rollout_id: str, count: int, doing: dict[str, str]) 
         return client.rollout_targets(rollout_id, count)
 
 
-def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], fail_on: str, *, as_json: bool) -> int:
+def _report(
+    client: Client,
+    targets: list[Target],
+    ended: list[RolloutTarget],
+    manner: _Manner,
+    policy: dict[str, Any],
+    next_patch: RolloutPlan | None = None,
+) -> int:
     """Print how each target ended, and return the highest exit code of ``patch run --wait``."""
     results = [(one, client.patch(one.orders["patch"]) if "patch" in one.orders else None) for one in ended]
     rows = [{**asdict(one), "order": order and asdict(order)} for one, order in results]
-    if not as_json:
+    if not manner.as_json:
         for one, order in results:
-            patch_result.show_ending(_ending(_label(targets, one), one, order))
+            patch_result.show_ending(_ending(_label(targets, one), one, order, _held_back(next_patch, one)))
+            warn(*_not_included(order, policy["include_held"]))
             if one.condition and one.condition.state == "regressed":
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
             if order and order.report and order.report.regression_check:
@@ -336,7 +362,7 @@ def _report(client: Client, targets: list[Target], ended: list[RolloutTarget], f
         show_one(rows[0], as_json=True)
     else:
         show(rows, {}, as_json=True)
-    return max(_worst_code(one, order, fail_on) for one, order in results)
+    return max(_worst_code(one, order, manner.fail_on) for one, order in results)
 
 
 def _lesser_findings(check: RegressionCheck) -> list[str]:
@@ -390,7 +416,9 @@ def _label(targets: list[Target], ended: RolloutTarget) -> str:
     return printable(f"{ended.target.partition(':')[2]} {ended.name} on {ended.node}")
 
 
-def _ending(label: str, ended: RolloutTarget, order: PatchOperation | None) -> patch_result.Ending:
+def _ending(
+    label: str, ended: RolloutTarget, order: PatchOperation | None, held_back: list[str]
+) -> patch_result.Ending:
     return patch_result.Ending(
         label=label,
         outcome=(ended.outcome or ended.state) if ended.state != "pending" else "stopped before its end",
@@ -399,6 +427,7 @@ def _ending(label: str, ended: RolloutTarget, order: PatchOperation | None) -> p
         order=order,
         step=ended.step,
         rebooted=ended.state == "succeeded" and "reboot" in ended.orders,
+        held_back=held_back,
     )
 
 

@@ -1,9 +1,9 @@
 """How a patch or a release upgrade has ended, in a few lines; ``patch show`` has all fields."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, dataclass
 
-from nanny_ops.cli.operator.patching.patch_view import advice
+from nanny_ops.cli.operator.patching.patch_view import advice, why_left
 from nanny_ops.cli.terminal.table import print_lines, shortened, show
 from nanny_ops.protocol.logic.waiting_updates import needing_removal, removal_command
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -30,7 +30,6 @@ _FAILURES: dict[str, str] = {
     Outcome.PARTIAL: "partly done",
     Outcome.UNKNOWN: "the result is unknown",
 }
-_WHY_LEFT = {"exception": "held", "node": "too new for the node"}
 _LATER_STEPS = {"reboot": "its reboot", "probe": "the check afterwards"}
 _BUT = {"degraded": ", but degraded", "unknown": ", but its health is unknown", "failed": ", but only in part"}
 
@@ -48,6 +47,8 @@ class Ending:
     #: The last step that a rollout has taken: patch, reboot or probe.
     step: str = "patch"
     rebooted: bool = False
+    #: The suspects that a dry run lists, and that the patch would leave.
+    held_back: Collection[str] = ()
 
 
 def of_order(label: str, order: PatchOperation) -> Ending:
@@ -71,7 +72,7 @@ def show_ending(ending: Ending) -> None:
     print_lines([f"{ending.label}: {_headline(ending)}."])
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":
-        _show_pending(order)
+        _show_pending(order, ending.held_back)
     if order is not None and ending.outcome in GOOD and _has_untried_images(order):
         print_lines(["'nanny-ops image list' shows which images have updates."])
     print_lines(_next_steps(ending))
@@ -88,6 +89,11 @@ def _headline(ending: Ending) -> str:
         is_untouched = verdict is not None and verdict.changed is False
         return _FAILURES.get(ending.outcome, words) + ("; nothing was changed" if is_untouched else "")
     done = _done(order)
+    if order.mode != "apply" and order.package_list:
+        if held := sum(package.name in ending.held_back for package in order.package_list):
+            done += f", {held} held back"
+        if order.report is not None and order.report.left:
+            done += f"; {counted(len(order.report.left), 'more is', 'more are')} left"
     if ending.rebooted:
         done += " and rebooted" if order.outcome == Outcome.OK else "; rebooted"
     if verdict and verdict.has_lasting_loss:
@@ -213,11 +219,7 @@ def _package_lines(packages: Sequence[PackageChange]) -> list[str]:
 def _left(report: PatchReport, verdict: TargetVerdict | None) -> list[str]:
     """Return a line for the updates that were left, unless the verdict names them."""
     said = {name for reason in (verdict.reasons if verdict else ()) for name in reason.names}
-    left = [
-        f"{package.name} ({_WHY_LEFT.get(package.why) or package.why.replace('_', ' ')})"
-        for package in report.left
-        if package.name not in said
-    ]
+    left = [f"{package.name} ({why_left(package.why)})" for package in report.left if package.name not in said]
     return [f"Left: {first_of(left, NAMED)}"] if left else []
 
 
@@ -240,12 +242,15 @@ def _cautions(order: PatchOperation, said: Sequence[str]) -> list[str]:
     return [text for text in texts if not any(text in line for line in said)]
 
 
-def _show_pending(order: PatchOperation) -> None:
+def _show_pending(order: PatchOperation, held_back: Collection[str]) -> None:
     """Print what a dry run has found."""
     if packages := order.package_list:
         is_plain = all(package.action == "upgrade" for package in packages)
         columns = PENDING_COLUMNS if is_plain else PENDING_COLUMNS | {"action": "action"}
-        show([asdict(package) for package in packages], columns, as_json=False)
+        rows = [asdict(package) | {"held_back": package.name in held_back} for package in packages]
+        if any(row["held_back"] for row in rows):
+            columns = columns | {"held back": "held_back"}
+        show(rows, columns, as_json=False)
 
 
 def _next_steps(ending: Ending) -> list[str]:

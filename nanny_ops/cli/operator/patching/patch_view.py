@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Any
 
 import typer
@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.patching import readiness_view
 from nanny_ops.cli.operator.support.live import FollowedOrder, Live
 from nanny_ops.cli.operator.support.live import follow as live_follow
 from nanny_ops.cli.operator.support.name_lookup import Places
-from nanny_ops.cli.terminal.table import age, moment, show, show_one, warn
+from nanny_ops.cli.terminal.table import age, is_window, moment, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import label
 from nanny_ops.client import Client
 from nanny_ops.protocol.logic.progress import Meter, planned
@@ -41,6 +41,7 @@ SKIPPED_COLUMNS = {
     "why": "why",
     "because": "reason",
 }
+_WHY_LEFT = {"exception": "held back", "node": "too new for the node"}
 #: How many texts of saved evidence are printed, and how many lines of each.
 EVIDENCE_TEXTS, EVIDENCE_LINES = 3, 12
 
@@ -150,6 +151,8 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
     kind, _, vmid = operation.target.partition(":")
     place = {"lxc": f"container {vmid}", "qemu": f"virtual machine {vmid}"}.get(kind, "the host itself")
     ended, verdict = operation.finished_at is not None, operation.verdict
+    if verdict and verdict.breakage and operation.is_suspect_outdated:
+        verdict = replace(verdict, breakage=replace(verdict.breakage, package=""))
     judged = verdict.lines() if verdict and (verdict.breakage or verdict.marks()) else []
     is_told = bool(verdict and verdict.breakage) and operation.outcome in {
         Outcome.ROLLED_BACK,
@@ -256,14 +259,20 @@ def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) 
         "containers": _containers(report),
         "target now": report.left_in,
         "applications": _applications(report),
-        "notes": report.notes,
+        "notes": ("\n" if is_window() else " ").join(report.notes),
     }
     if any(value not in (None, "", []) for value in fields.values()):
         print()
         show_one(fields, as_json=False)
     if report.left:
         print()
-        show([asdict(package) for package in report.left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
+        left = [replace(one, why=why_left(one.why)) for one in report.left] if is_window() else report.left
+        show([asdict(package) for package in left], SKIPPED_COLUMNS, as_json=False, title="Packages left")
+
+
+def why_left(code: str) -> str:
+    """Return in words why a package was left."""
+    return _WHY_LEFT.get(code) or code.replace("_", " ")
 
 
 def _applications(report: PatchReport) -> list[str]:

@@ -37,6 +37,7 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.logic.plan_words import pace
 from nanny_ops.protocol.patch_batch import Skipped
 from nanny_ops.protocol.rollout import FINAL_STATES, MAX_TARGETS, PlannedTarget, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
 
 PLANNED: dict[str, Column] = {
@@ -170,6 +171,7 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     failed = [] if rollout.state == "halted" else _targets_in(client, rollout, "failed", "missed")
     lines = [f"{_target_label(target)}: {_reason(target) or target.outcome or target.state}" for target in failed]
     lines += [f"{_target_label(target)} is left broken. {_reason(target)}" for target in _left_broken(client, rollout)]
+    lines += _rollbacks(client, rollout)
     marked = [f"{number} {level}" for level, number in rollout.verdict_counts.items() if level in {*DOWN, "warning"}]
     if marked:
         lines.append(f"Verdicts: {', '.join(marked)}.")
@@ -191,6 +193,21 @@ def _headline(rollout: Rollout, name: str) -> str:
 def _targets_in(client: Client, rollout: Rollout, *states: str) -> list[RolloutTarget]:
     present = [state for state in states if state in rollout.counts]
     return [target for state in present for target in client.rollout_targets(rollout.id, MAX_LISTED, state=state)]
+
+
+def _rollbacks(client: Client, rollout: Rollout) -> list[str]:
+    """Return a line for each target that has succeeded only after a rollback."""
+    if "succeeded" not in rollout.counts:
+        return []
+    lines = []
+    for target in client.rollout_targets(rollout.id, MAX_TARGETS, state="succeeded"):
+        search = target.verdict.search if target.verdict else None
+        if search and search.rollbacks:
+            names = [one.name for one in search.held]
+            held = f" Held back: {join_first(names, MAX_NAMED)}." if names else ""
+            got = counted(search.installed, "update")
+            lines.append(f"{_target_label(target)} was rolled back, and then got {got}.{held}")
+    return lines[:MAX_LISTED]
 
 
 def _left_broken(client: Client, rollout: Rollout) -> list[RolloutTarget]:

@@ -36,11 +36,12 @@ def of(fleet: Overview, guests: GuestCounts, problems: Sequence[Item]) -> list[F
     if fleet.broken:
         names = first_of([state.machine.name for state in fleet.broken], 2)
         found.append(Figure("To repair", len(fleet.broken), names, "bad", fleet.broken[0].machine.path))
-    held = first_of(list(fleet.held.updates), 2) if fleet.held.updates else "No update"
+    on_hold = [name for name, keys in fleet.held.updates.items() if keys != fleet.held.pinned.get(name)]
+    held = first_of(on_hold, 2) if on_hold else "No update"
     return [
         *found,
         _current(guests),
-        Figure("Held back", len(fleet.held.updates), held, "plain", "/console/holds"),
+        Figure("Held back", len(on_hold), held, "plain", "/console/holds"),
     ]
 
 

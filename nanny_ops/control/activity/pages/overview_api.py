@@ -32,6 +32,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             handled=[_record(item, control) for item in attention.handled(fleet)],
             to_repair=[state.machine.name for state in fleet.broken],
             held={update: sorted(machines[key].name for key in keys) for update, keys in fleet.held.updates.items()},
+            pinned={name: sorted(machines[key].name for key in keys) for name, keys in fleet.held.pinned.items()},
             weak_symptoms=fleet.weak_symptoms,
             history=nights.in_words(fleet.history),
             agents=len(fleet.agents),

@@ -98,7 +98,7 @@ async def get_package_exception(exception_id: str, person: AsPerson, control: Co
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """End an exception, also for orders that have not started; running ones keep it. Needs the role operator.
 
-    The next patch installs a suspect that is released so; afterwards its id is not found.
+    The next patch installs a suspect that is released so, and those of its source; afterwards their ids are not found.
     """
     now = control.clock()
     ended = await control.database.write(lambda tx: hold_list.release(tx, person, exception_id, now))

@@ -195,6 +195,11 @@ class FailureHistory:
         """Return the versions that the evidence blames for its failed patches."""
         return [] if self.is_guessing else self.search.blamed
 
+    @property
+    def proven_by_tries(self) -> list[Version]:
+        """Return the versions that tries have proven guilty; a release ends their hold, and not their proof."""
+        return [*self.search.proven, *(version for version in self.search.once_proven if version in self.released)]
+
     def has_proof(self, version: Version) -> bool:
         """Return whether a rollback, a try or a downgrade has ended the failure of which a version is suspected."""
         if version in self.guilty or version in self.proven_before:
@@ -213,7 +218,7 @@ class FailureHistory:
         """Return how sure it is that a suspect has broken the target."""
         if version in self.guilty:
             return "rehearsal" if version in self.guilty_on_clone else "clone"
-        if version in self.search.proven:
+        if version in self.proven_by_tries:
             return "rehearsal" if self.broke_clone else "guest"
         if version in self.refused_here:
             return "installation"

@@ -37,6 +37,8 @@ class HeldSuspect:
     retries: list[datetime] = field(default_factory=list)
     #: Whether the other targets leave it for one run only.
     is_held_once: bool = False
+    #: The other suspects of its source package.
+    siblings: list[Version] = field(default_factory=list)
 
     @property
     def id(self) -> str:
@@ -48,7 +50,7 @@ class HeldSuspect:
     def charge(self) -> str:
         """Return the predicate of a sentence on what it has broken."""
         limit = " (other guests and hosts leave it for one run only)" if self.is_held_once else ""
-        return held_versions.charge((self.package, self.version), self.broken) + limit
+        return held_versions.charge((self.package, self.version), self.broken, self.siblings) + limit
 
 
 def of_teams(tx: Tx, teams: Collection[str]) -> list[HeldSuspect]:
@@ -86,7 +88,10 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
                     held.not_pending.add(target.place)
                 if retry_at := suspects.retry_at(target.place, version):
                     held.retries.append(retry_at)
-    return [replace(held, pinned=_pinned_on(tx, held)) for held in found.values()]
+    return [
+        replace(held, pinned=_pinned_on(tx, held), siblings=suspects.siblings(version))
+        for (version, _), held in found.items()
+    ]
 
 
 def _pinned_on(tx: Tx, held: HeldSuspect) -> set[Place]:

@@ -21,23 +21,28 @@ _CAUSES: dict[Proof, str] = {
 }
 
 
-def charge(version: Version, broken: Sequence[FailureHistory], *, is_stored: bool = False) -> str:
+def charge(
+    version: Version, broken: Sequence[FailureHistory], siblings: Sequence[Version], *, is_stored: bool = False
+) -> str:
     """Return the predicate of a sentence on a version, and the targets that it has or may have broken.
 
-    One that ``is_stored`` with an order has to stay true after a try has proven or cleared the suspect.
+    One that ``is_stored`` with an order has to stay true after a try has proven or cleared the suspect. A proof
+    is about the version and its ``siblings`` as a whole.
     """
     groups = [item.search.group_of(version) for item in broken if not item.broke_clone]
     if groups and all(len(group) > 1 for group in groups):
         others = join_names([name for name, _ in groups[0] if name != version[0]])
         names = [item.name for item in broken if not item.broke_clone]
         return f"comes only together with {others}, and one of them has broken {join_names(names)}"
+    shared = [one[0] for one in siblings if any(one in (*item.guilty, *item.proven_by_tries) for item in broken)]
+    together = f", together with {join_names(shared)}" if shared else ""
     proven = [item for item in broken if version in item.guilty]
     if names := [item.name for item in proven if version not in item.guilty_on_clone]:
-        return f"is proven on a clone to have broken {join_names(names)}"
+        return f"is proven on a clone to have broken {join_names(names)}{together}"
     if proven:
-        return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network"
+        return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network{together}"
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
-        return f"is proven by tries to have broken {join_names(names)}"
+        return f"is proven by tries to have broken {join_names(names)}{together}"
     if broken and all(version in item.refused_here for item in broken):
         return f"has failed to install on {join_names([item.name for item in broken])}"
     if broken and all(version in item.undone and version in item.downgraded for item in broken):

@@ -98,7 +98,8 @@ def _of_try(tx: Tx, patch: StoredOrder, spec: PatchSpec) -> list[str]:
         return [*lines, held_versions.proof(spec.guilty, broke_clone=broke_clone)]
     own = failure_history.of_target(tx, patch)
     tried = [(one.name, one.version) for one in failure_history.tried(tx, first)] if first else []
-    return [*lines, *held_versions.causes({one: own.proof_of(one) for one in tried if one in own.search.blamed})]
+    blamed = {*own.search.blamed, *own.proven_by_tries}
+    return [*lines, *held_versions.causes({one: own.proof_of(one) for one in tried if one in blamed})]
 
 
 def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
@@ -177,8 +178,8 @@ def _guilty(tx: Tx, patch: StoredOrder) -> list[Version]:
 def _proven(tx: Tx, patch: StoredOrder) -> dict[Version, Proof]:
     """Return the versions of a failed patch that tries have proven guilty; a single update has had no tries."""
     own = failure_history.of_target(tx, patch)
-    tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.search.proven else []
-    proven = {version: own.proof_of(version) for version in tried if version in own.search.proven}
+    tried = [(one.name, one.version) for one in failure_history.tried(tx, patch)] if own.proven_by_tries else []
+    proven = {version: own.proof_of(version) for version in tried if version in own.proven_by_tries}
     return {} if len(tried) == 1 else proven
 
 

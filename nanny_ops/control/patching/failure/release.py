@@ -1,6 +1,6 @@
 """The release of a suspect, as changes of failure histories that can be made and taken back."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
@@ -22,26 +22,26 @@ class Change:
     after: FailureHistory
 
 
-def for_all(tx: Tx, team_id: str, version: Version, undone_on: Place | None = None) -> list[Change]:
-    """Plan the end of a version's suspicion, or else of its hold on ``undone_on``; a new failure holds it again.
+def for_all(tx: Tx, team_id: str, versions: Sequence[Version], undone_on: Place | None = None) -> list[Change]:
+    """Plan the end of a suspicion, or else of the holds on ``undone_on``; a new failure holds the versions again.
 
-    Each other target on which an admin has undone the version keeps that hold, but only for itself.
+    Each other target on which an admin has undone a version keeps that hold, but only for itself.
     """
     changes = []
     for place, before in failure_history.of_team(tx, team_id).items():
         own = before
         if undone_on is None:
-            own = replace(own.releasing([version]), regressions=[one.releasing([version]) for one in own.regressions])
-        undone = [one for one in own.undone if (place, one) != (undone_on, version)]
-        here_only = [one for one in undone if one == version or one in own.undone_here_only]
+            own = replace(own.releasing(versions), regressions=[one.releasing(versions) for one in own.regressions])
+        undone = [one for one in own.undone if place != undone_on or one not in versions]
+        here_only = [one for one in undone if one in versions or one in own.undone_here_only]
         changes.append(Change(place, before, replace(own, undone=undone, undone_here_only=here_only)))
     return [change for change in changes if change.after != change.before]
 
 
-def for_one(tx: Tx, place: Place, version: Version) -> Change:
-    """Plan that one target may install a suspect, which stays held for the others."""
+def for_one(tx: Tx, place: Place, versions: Sequence[Version]) -> Change:
+    """Plan that one target may install some suspects, which stay held for the others."""
     own = failure_history.at(tx, place)
-    return Change(place, own, replace(own, allowed=[*own.allowed, version]))
+    return Change(place, own, replace(own, allowed=[*own.allowed, *versions]))
 
 
 def make(tx: Tx, team_id: str, changes: Iterable[Change]) -> None:

@@ -273,7 +273,7 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
         told = of_verdict(harm.order_id, harm.verdict)
         story = replace(
             told,
-            summary=RESTORED if told.is_restored else told.summary,
+            summary="A patch had failed, and the rollback restored the guest." if told.is_restored else told.summary,
             # The node's suspect has its reason, but tries may have found another.
             cause=told.cause if told.cause and is_last and not own.guilty else story.cause,
             held=held,
@@ -298,7 +298,8 @@ def _with_proofs(own: FailureHistory, versions: list[Version]) -> list[HeldVersi
 
 
 def _cause(own: FailureHistory) -> str:
-    causes = list(held_versions.causes({one: own.proof_of(one) for one in (*own.search.blamed, *own.search.pool)}))
+    versions = (*own.search.blamed, *own.proven_by_tries, *own.search.pool)
+    causes = list(held_versions.causes({one: own.proof_of(one) for one in versions}))
     if own.undone:
         causes.append(held_versions.undone_by_admin(own.undone, own.downgraded))
     return " ".join(causes)

@@ -12,9 +12,11 @@ Without proof, another target leaves a security fix or a guess for one run only.
 downgrade that has ended the symptom.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable
 from datetime import datetime
 from functools import cached_property
+from itertools import chain
 
 from nanny_ops.control.advisories.version import is_older
 from nanny_ops.control.db.database import Tx
@@ -23,7 +25,8 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.package_pattern import first_match
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.package_pattern import bare_name, first_match
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.patching.updater import RETRY_AFTER, UNKNOWN_VERSION, is_retry_due, offered
@@ -47,6 +50,7 @@ class Suspects:
         self._tx = tx
         self._team_id = team_id
         self._included = included
+        self._source_names: dict[Place, dict[str, str]] = {}
         self.histories = failure_history.of_team(tx, team_id)
         #: Each suspect, with the histories of the targets that speak against it.
         self.versions: dict[Version, list[FailureHistory]] = {}
@@ -106,7 +110,12 @@ class Suspects:
         own = self.of(place)
         broken = [own] if version in own.held else self.versions[version]
         limit = " (held for one run only)" if version in self.held_once and version not in own.held else ""
-        return held_versions.charge(version, broken, is_stored=is_stored) + limit
+        return held_versions.charge(version, broken, self.siblings(version), is_stored=is_stored) + limit
+
+    def siblings(self, version: Version) -> list[Version]:
+        """Return the other suspects of the same source package and version; no try tells these apart."""
+        source = next((source for source in self._sources if version in source), ())
+        return sorted(one for one in source if one != version)
 
     def holds_proven_cause(self, place: Place) -> bool:
         """Return whether the search of a target has proven each of its suspects, and its next patch leaves them all."""
@@ -183,6 +192,29 @@ class Suspects:
             elif item.has_work:
                 found += [version for version in own if version[0] == name]
         return found
+
+    @cached_property
+    def _sources(self) -> list[set[Version]]:
+        numbers = Counter(number for _, number in self.versions)
+        sources: dict[tuple[str, str], set[Version]] = {}
+        for version in self.versions:
+            if numbers[version[1]] > 1:  # the others need no reading of a target's packages
+                sources.setdefault((self._source_of(version), version[1]), set()).add(version)
+        return list(sources.values())
+
+    def _source_of(self, version: Version) -> str:
+        name = version[0]
+        if not is_for_package_manager(name):
+            return name
+        broken = (place for place, own in self.histories.items() if own in self.versions[version])
+        # A destroyed guest has no packages any more.
+        offered = (place for place, rows in self._pending.items() if any(row.name == name for row in rows))
+        for place in chain(broken, offered):
+            if place not in self._source_names:
+                self._source_names[place] = reading.source_names(self._tx, place)
+            if sources := self._source_names[place]:
+                return sources.get(bare_name(name)) or bare_name(name)
+        return bare_name(name)
 
     def _is_likely_and_ordinary(self, version: Version) -> bool:
         histories = self.versions[version]

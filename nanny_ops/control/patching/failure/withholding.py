@@ -58,6 +58,13 @@ def refresh(tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
     return order if fresh == spec else order.with_request(fresh)
 
 
+def reasons(tx: Tx, team_id: str, place: Place) -> dict[str, str]:
+    """Return why the next patch of a target leaves each pending suspect; a dry run lists these like any update."""
+    suspects = Suspects.of_team(tx, team_id)
+    versions = suspects.packages(place) if suspects.versions else []
+    return {one[0]: _as_hold(one, suspects.charge(place, one, is_stored=True)).reason for one in versions}
+
+
 def refuse_named(request: PatchRequest, spec: PatchSpec) -> None:
     """Raise Conflict if a patch asks only for suspects that it would leave; it would succeed without any of them."""
     if not isinstance(request, ContinuingPatch) and (reason := refusal(spec)):

@@ -88,4 +88,4 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
 def _notice(held: PackageException, state: str) -> str:
     running = "Orders that already run are not affected." if held.unreached else ""
     following = f"The next patch may install it. {held.reason}" if held.version else ""
-    return " ".join(filter(None, (f"{held.label} is {state}.", following, running, held.hint)))
+    return " ".join(filter(None, (f"{held.label} is {state}{held.with_siblings}.", following, running, held.hint)))

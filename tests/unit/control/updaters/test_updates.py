@@ -146,7 +146,7 @@ def test_without_a_known_newest_version_a_rolled_back_application_waits_for_its_
     site.patch(after_failure="continue")
     assert site.started == ["db"]
     site.sim.database.write_now(
-        lambda tx: suspect_release.make(tx, TEAM, suspect_release.for_all(tx, TEAM, ("app:notes", "1.1")))
+        lambda tx: suspect_release.make(tx, TEAM, suspect_release.for_all(tx, TEAM, [("app:notes", "1.1")]))
     )
     site.patch(after_failure="continue")
     site.patch(after_failure="continue")

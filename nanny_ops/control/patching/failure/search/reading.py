@@ -31,9 +31,14 @@ _UNASKED = frozenset({"excluded", "not_selected", "not_security", "security_unkn
 
 def pool(tx: Tx, order: StoredOrder, ranking: Ranking, changes: Sequence[PackageChange]) -> Pool:
     """Return the ranked changes of an order as a pool, divided by the source packages of its target."""
-    installed = fleet_installed.of(patch_status_store.find(tx, *status_update.place(tx, order)))
+    return evidence.pool_of(ranking, changes, source_names(tx, status_update.place(tx, order)))
+
+
+def source_names(tx: Tx, place: Place) -> dict[str, str]:
+    """Return the source package of each package of a target; none if it has not reported its packages."""
+    installed = fleet_installed.of(patch_status_store.find(tx, *place))
     known = package_set_store.get(tx, installed.set_id) if installed else None
-    return evidence.pool_of(ranking, changes, {one.name: one.source for one in known.packages} if known else {})
+    return {one.name: one.source for one in known.packages} if known else {}
 
 
 def limits(tx: Tx, patch: StoredOrder, reports: Sequence[PatchReport], search: Search) -> Limits:

@@ -142,3 +142,8 @@ def test_guest_that_lost_a_service_gets_the_command_for_its_rollback() -> None:
     verdict = TargetVerdict(level="degraded", reasons=[VerdictReason(code="service_lost")])
     order = replace(ENDED, outcome="ok", verdict=verdict, advice=["Next: nothing more is done to it until you act."])
     assert "nanny-ops snapshot rollback 101" in summary(order)["what to do"]
+
+
+def test_notes_are_sentences_and_no_list(capsys: pytest.CaptureFixture[str]) -> None:
+    show_order(replace(ENDED, report=PatchReport(notes=["Run it as root.", "A hook failed."])), as_json=False)
+    assert "Run it as root. A hook failed." in capsys.readouterr().out

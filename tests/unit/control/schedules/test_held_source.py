@@ -1,0 +1,120 @@
+"""A night holds two packages of one source, beside a pin in the guest's apt. The agents' results are synthetic."""
+
+import re
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Any
+
+import pytest
+from fastapi.testclient import TestClient
+from sqlalchemy import delete
+from typer.testing import CliRunner
+
+from nanny_ops.cli.operator.fleet import status, updates
+from nanny_ops.cli.operator.main import app
+from nanny_ops.cli.operator.patching import hold, order, patch, patch_now, patch_view
+from nanny_ops.cli.operator.rollouts import rollout
+from nanny_ops.cli.operator.support import short_id
+from nanny_ops.client import Client
+from nanny_ops.control.db.tables.proxmox import guests
+from nanny_ops.errors import NotFound
+from tests.fakes.packaged_fleet import PackagedFleet
+
+PACKAGES = ["libweb", "libweb-common", "libms", "cart", "vim"]
+pytestmark = pytest.mark.usefixtures("sim")
+
+
+@pytest.fixture
+def sim(fleet: TestClient, order_command: object, now: datetime, monkeypatch: pytest.MonkeyPatch) -> PackagedFleet:
+    """libweb breaks shop, and so does cart, which has the same version and another source."""
+    control = fleet.app.state.control
+    control.database.write_now(lambda tx: tx.connection.execute(delete(guests)))
+    made = PackagedFleet(control.database, now, {"shop": PACKAGES})
+    made.publish(*PACKAGES)
+    shop = made.guests["shop"]
+    shop.broken_by, shop.sources, shop.pinned = {("libweb", 2), ("cart", 2)}, {"libweb-common": "libweb"}, {"libms"}
+    made.schedule(searches=True)
+    made.check()
+    made.run(6 * 3600)
+
+    def watch(*_: Any) -> Iterator[tuple[str, dict[str, Any]]]:
+        for _step in range(40):
+            made.run(10)
+            yield "", {}
+
+    monkeypatch.setattr(Client, "watch", watch)
+    for module in (status, updates, hold, patch, patch_now, rollout, short_id):
+        monkeypatch.setattr(module, "connect", order.connect)
+    return made
+
+
+def said(line: str) -> str:
+    return " ".join(CliRunner().invoke(app, line, catch_exceptions=False).output.split())
+
+
+def test_a_source_is_released_as_a_whole_and_keeps_its_proof(sim: PackagedFleet) -> None:
+    assert "by tries to have broken shop, together with libweb." in said("hold show libweb-common")
+    assert "together" not in said("hold show cart")
+    tries = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
+    passed = next(one for one in tries if one.result == "passed")
+
+    def causes() -> list[str]:
+        return [
+            re.findall("The cause is .*?proven", said(f"patch show {one.order_id}"))[0] for one in (tries[0], passed)
+        ]
+
+    before = causes()
+    assert "libweb 2 is released, with libweb-common of the same source." in said("hold remove 'libweb 2'")
+    assert list(sim.suspects()) == ["cart"]
+    assert causes() == before
+    sim.guests["shop"].broken_by.clear()
+    sim.order("shop")
+    assert sim.pending() == {"shop": ["libms", "cart"]}
+
+
+def test_a_source_is_released_as_a_whole_for_one_guest(sim: PackagedFleet, fleet: TestClient) -> None:
+    address = f"/api/package-exceptions/{sim.suspects()['libweb-common'].id}"
+    guest_id = fleet.get(address).json()["guest_id"]
+    assert fleet.delete(f"{address}/targets/{guest_id}").json()["released_with"] == ["libweb"]
+    assert list(sim.suspects()) == ["cart"]
+
+
+@pytest.mark.parametrize("target", ["shop", "--all"])
+def test_a_dry_run_marks_the_held_updates_and_they_stay_not_installed(target: str) -> None:
+    text = said(f"patch {target} --dry-run --include-held cart,libms")
+    assert "3 updates pending, 2 for security, 2 held back; 1 more is left." in text
+    assert "libweb 1 2 yes yes" in text
+    assert "cart 1 2 no no" in text
+    assert re.findall(r"no effect on (\w+)", text) == ["libms"]
+    assert "not installed: libms (pinned in the package manager), libweb (on hold: 2 " in said("updates")
+
+
+def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:
+    assert "Pinned or held in the package manager: libms (1 security fix)" in sim.morning_report()
+    assert "as you chose" not in sim.morning_report()
+    assert "libweb-common 2 (shop) pinned libms (shop)" in said("status")
+    with pytest.raises(NotFound, match="package manager of shop"):
+        said("hold remove libms")
+
+
+def test_the_end_of_a_watched_run_names_the_rollback(sim: PackagedFleet) -> None:
+    text = said(f"rollout show {sim.runs()[-1].rollout_id} --watch")
+    assert re.search(r"shop.* was rolled back, and then got 1 update\. Held back: .*libweb.*nanny-ops report", text)
+
+
+def test_a_patch_shows_no_guess_beside_a_proof_and_codes_only_in_a_pipe(
+    sim: PackagedFleet, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, *_, last = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
+    assert fleet.get(f"/api/patches/{first.order_id}").json()["verdict"]["breakage"]["package"]
+    assert "Suspect:" not in said(f"patch show {first.order_id}")
+    assert " exception " in said(f"patch show {last.order_id}")
+    monkeypatch.setattr(patch_view, "is_window", lambda: True)
+    assert " exception " not in said(f"patch show {last.order_id}")
+
+
+def test_the_page_of_the_guest_says_what_was_restored_and_skipped(fleet: TestClient, console: TestClient) -> None:
+    guest_id = fleet.get("/api/proxmox/guests?name=shop").json()["items"][0]["id"]
+    page = console.get(f"/console/guests/{guest_id}").text
+    assert "A patch had failed, and the rollback restored the guest." in page
+    assert "with skipped updates" in page
