@@ -61,6 +61,7 @@ def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing
     assert story.summary == "The downgrade of nginx is not yet in effect: docker.service still runs the newer version."
     assert story.next_step.startswith(f"Run {RESTART}")
     assert "The likely update is nginx" in story.cause
+    assert f"{story.summary} {story.next_step}" in sparing.http.get("/api/overview").text
     assert len(messages(sparing, "regression.found")) == 1
     assert sparing.downgrade("nginx")["symptom"] == "unknown"
     sparing.restart()
