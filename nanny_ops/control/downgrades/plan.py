@@ -21,6 +21,7 @@ from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
@@ -188,7 +189,11 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:
         way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
-    kept = f"Data and all other updates stay. {_RESTARTS}"
+    kept = "Data and all other updates stay."
+    if not all(map(is_image, waiting)):
+        kept += f" {_RESTARTS}"
+    if any(map(is_image, waiting)):
+        kept += f" {downgrade_images.RECREATED}"
     return [kept, way_back, ending.HELD]
 
 

@@ -40,6 +40,7 @@ def test_a_saved_image_needs_no_registry_and_all_its_projects_go_one_step_back(g
     release(guest, "3")
     assert [one.source for one in report(node.patch(plan=SAVING)).recent_updates] == [APP]
     assert guest.sh("docker images").count("nanny-ops-saved") == 1
+    assert len(set(guest.sh("docker images --all --quiet").split())) == 2
     withdraw(guest, second)
     guest.sh("docker exec shop-app-1 touch /data/monday; docker image prune --force")
 
