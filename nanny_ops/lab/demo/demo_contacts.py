@@ -33,24 +33,30 @@ while (my $client = $server->accept) {{
 }}
 """
 START = f"cd /; setsid perl /{FOLDER}/server.pl </dev/null >>/var/log/{NAME}.log 2>&1 & echo $! >/run/{NAME}.pid"
-OLD = Deb(NAME, "1.4-1", {f"{FOLDER}/server.pl": SERVER, f"{FOLDER}/handler": HANDLER})
+POSTINST = f"""#!/bin/sh
+[ ! -f /run/{NAME}.pid ] || {{ kill "$(cat /run/{NAME}.pid)"; sleep 0.5; }}
+{START}
+"""
+OLD = Deb(NAME, "1.4-1", {f"{FOLDER}/server.pl": SERVER, f"{FOLDER}/handler": HANDLER}, scripts={"postinst": POSTINST})
 NEW = replace(OLD, version="1.4-2", files={**OLD.files, f"{FOLDER}/handler": HANDLER.replace("--unique", "--by-name")})
 #: A simulated package has no files, so this puts the handler of the installed version in place.
-SIMULATED_POSTINST = f"cp {FOLDER}/handler-$(dpkg-query -W -f='${{Version}}' {NAME}) srv/{NAME}\n"
+SIMULATED_POSTINST = f"""cp {FOLDER}/handler-$(dpkg-query -W -f='${{Version}}' {NAME}) srv/{NAME}
+simulated-server start {NAME} {PORT} srv/{NAME}.html
+"""
 
 
 def install(lab: Lab) -> None:
     """Start the address book, and offer its new version. Raises MachineError."""
     if lab.cluster.guests[MAIL].real:
         demo_guests.install(lab, MAIL, OLD, NEW)
-        demo_guests.run_in(lab, MAIL, f"{START}; until grep -q ':{PORT:04X} ' /proc/net/tcp; do sleep 0.1; done")
+        demo_guests.run_in(lab, MAIL, f"until grep -q ':{PORT:04X} ' /proc/net/tcp; do sleep 0.1; done")
         demo_guests.run_at_boot(lab, MAIL, START)
         return
     guest, page = lab.power.simulated(MAIL), f"srv/{NAME}.html"
     guest.write_packages([*guest.packages(), Package(NAME, OLD.version, NEW.version)])
     files = {f"{FOLDER}/handler-{deb.version}": deb.files[f"{FOLDER}/handler"] for deb in (OLD, NEW)}
     system.write_files(guest, {**files, "var/lib/simulated/postinst": SIMULATED_POSTINST, page: "<h1>Contacts</h1>\n"})
-    demo_guests.run_in(lab, MAIL, f"{SIMULATED_POSTINST}simulated-server start {NAME} {PORT} {page}")
+    demo_guests.run_in(lab, MAIL, SIMULATED_POSTINST)
 
 
 def add(lab: Lab, contact: str) -> None:
