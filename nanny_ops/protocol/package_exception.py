@@ -84,13 +84,13 @@ class PackageException:
     pinned: bool = False
     #: For people, if only some have that pin: the others.
     unpinned_on: str = ""
-    #: The held packages of the same source, which are released with this suspect; lists leave it empty.
-    released_with: list[str] = field(default_factory=list)
+    #: The other held packages of the same source, which this suspect may need; lists leave it empty.
+    siblings: list[str] = field(default_factory=list)
 
     @property
     def with_siblings(self) -> str:
-        """Return the words that end a sentence on its release; empty if it is released alone."""
-        return f", with {', '.join(self.released_with)} of the same source" if self.released_with else ""
+        """Return the words that end a sentence on the release of its whole source; empty without siblings."""
+        return f", with {', '.join(self.siblings)} of the same source" if self.siblings else ""
 
     @property
     def binds(self) -> str:

@@ -44,7 +44,7 @@ async def preview_losses(
     return await describe(body, person, control)
 
 
-async def describe(body: LossRequest, person: Person, control: State) -> Losses:
+async def describe(body: LossRequest, person: Person, control: State, *, is_form: bool = False) -> Losses:
     """Return the losses of a request, and keep its copy if it says so. Raises Forbidden, ValidationFailed."""
     if not unquote(body.path).isprintable():
         raise ValidationFailed("path: must not contain control characters.", field="path")
@@ -52,7 +52,8 @@ async def describe(body: LossRequest, person: Person, control: State) -> Losses:
     try:
         draft = await _draft(control, person, body)
         found = await agent_query.plan(
-            control, lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft))
+            control,
+            lambda tx: forecast.of(Context(tx, person, control.settings, control.clock(), body, draft, is_form)),
         )
         losses = await _with_answer_of_node(found.losses, body, person, control)
     except (BadRequest, Conflict, NotFound, ValidationFailed) as error:

@@ -56,7 +56,7 @@ async def _losses(visit: Visit, *, keep: bool) -> list[Loss]:
     request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": keep})
     if found := losing_acts.find(request):
         request = replace(request, body=await _body(visit, *found))
-    return (await loss_api.describe(request, visit.person, visit.control)).losses
+    return (await loss_api.describe(request, visit.person, visit.control, is_form=True)).losses
 
 
 async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:

@@ -261,7 +261,8 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
         left = search.limits.max_failures - search.failures
         lines.append(f"The next runs try them in parts, and stop after at most {left} more of its patches have failed.")
     release = ""
-    if len(blamed) == 1:
-        release = f" To try the suspect again, run: {held_versions.release_command(blamed[0])}"
+    if blamed:
+        noun = "suspect" if len(blamed) == 1 else "suspects"
+        release = f" To try the {noun} again, run: {held_versions.release_command(blamed)}"
     lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")
     return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)

@@ -45,34 +45,41 @@ def get(tx: Tx, person: Person, key: str, now: datetime, target_id: str = "") ->
     suspect = _suspect_on(tx, person, key, target_id) if target_id else _suspect(tx, person, key)
     if suspect:
         siblings = _siblings(tx, suspect, for_all=not target_id)
-        return replace(_of_suspect(suspect), released_with=[one.package for one in siblings])
+        return replace(_of_suspect(suspect), siblings=[one.package for one in siblings])
     return of_user(tx, hold_admin.visible(tx, person, key), now)
 
 
-def release(tx: Tx, person: Person, key: str, now: datetime) -> HeldPackage | PackageException:
-    """End a hold of either kind; return the row of a user's, or the suspect. Raises NotFound, Forbidden."""
+def release(
+    tx: Tx, person: Person, key: str, now: datetime, *, with_siblings: bool = False
+) -> HeldPackage | PackageException:
+    """End a hold of either kind; return the row of a user's, or the suspect. Raises NotFound, Forbidden.
+
+    Only the console ends a suspect ``with_siblings``: a program that releases each listed hold must find them all.
+    """
     suspect = _suspect(tx, person, key)
     if suspect is None:
         return hold_admin.remove(tx, person, key, now)
     person.require(suspect.team_id, "operator", "patch")
-    return _release(tx, suspect, now, "")
+    return _release(tx, suspect, now, "", with_siblings=with_siblings)
 
 
 def release_for(tx: Tx, person: Person, key: str, target_id: str, now: datetime) -> PackageException:
     """Release a suspect for one guest or agent; it stays held for the others. Raises NotFound, Forbidden."""
     suspect = _suspect_on(tx, person, key, target_id)
     person.require(suspect.team_id, "operator", "patch")
-    return _release(tx, suspect, now, target_id)
+    return _release(tx, suspect, now, target_id, with_siblings=False)
 
 
-def plan_release(tx: Tx, person: Person, key: str, target_id: str) -> list[suspect_release.Change]:
+def plan_release(
+    tx: Tx, person: Person, key: str, target_id: str, *, with_siblings: bool
+) -> list[suspect_release.Change]:
     """Return what the release of a suspect would change, for one target or without an id for all. Raises NotFound."""
     suspect = _suspect_on(tx, person, key, target_id) if target_id else _suspect(tx, person, key)
-    return _plan(tx, suspect, for_all=not target_id) if suspect else []
+    return _plan(tx, suspect, for_all=not target_id, with_siblings=with_siblings) if suspect else []
 
 
 def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspect]:
-    """Return the holds that end with this one, since a package seldom installs without the others of its source."""
+    """Return the other holds of its source package; a package seldom installs without those."""
     held = held_suspects.of_teams(tx, [suspect.team_id])
     siblings = [one for one in held if (one.package, one.version) in suspect.siblings]
     if for_all:
@@ -80,8 +87,9 @@ def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspec
     return [one for one in siblings if one.targets.keys() & suspect.targets.keys()]
 
 
-def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[suspect_release.Change]:
-    versions = [(one.package, one.version) for one in (suspect, *_siblings(tx, suspect, for_all=for_all))]
+def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool, with_siblings: bool) -> list[suspect_release.Change]:
+    siblings = _siblings(tx, suspect, for_all=for_all) if with_siblings else []
+    versions = [(one.package, one.version) for one in (suspect, *siblings)]
     if for_all:
         return suspect_release.for_all(tx, suspect.team_id, versions, suspect.undone_on)
     return [suspect_release.for_one(tx, place, versions) for place in suspect.targets]
@@ -95,15 +103,16 @@ def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect
     raise NotFound("No such suspect is held for this target; 'nanny-ops hold list' shows all.", field="target_id")
 
 
-def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str) -> PackageException:
+def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str, *, with_siblings: bool) -> PackageException:
     siblings = _siblings(tx, suspect, for_all=not target_id)
-    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=not target_id))
+    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=not target_id, with_siblings=with_siblings))
     where = {"target": target_id} if target_id else {}
-    for held in map(_of_suspect, (suspect, *siblings)):
+    ended = [suspect, *siblings] if with_siblings else [suspect]
+    for held in map(_of_suspect, ended):
         detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
         audit.note(tx, "exception.remove", held.id, now, suspect.team_id, **detail, **where)
     names = [one.package for one in siblings]
-    return replace(_of_suspect(suspect), active=False, removed_at=stamp(now), release_command="", released_with=names)
+    return replace(_of_suspect(suspect), active=False, removed_at=stamp(now), release_command="", siblings=names)
 
 
 def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:

@@ -189,6 +189,7 @@ PROPOSAL_COLUMNS: dict[str, Column] = {
     "to hold it": "command",
 }
 Key = Annotated[str, typer.Argument(metavar="HOLD", help="The package, or the id of its hold.")]
+Keys = Annotated[list[str], typer.Argument(metavar="HOLD...", help="The packages, or the ids of their holds.")]
 Where = Annotated[
     str,
     typer.Option(
@@ -279,16 +280,28 @@ def show_exception(exception: Key, where: Where = "", as_json: AsJson = False) -
 
 
 @app.command("remove")
-def remove(exception: Key, where: Where = "") -> None:
+def remove(exception: Keys, where: Where = "") -> None:
     """Release a hold, also a suspect; running orders keep it."""
     with connect() as client:
         before = client.exceptions(short_id.MAX_SEARCHED, active="true")
-        *twins, ended = [_release(client, key, where) for key in _hold_ids(client, exception, where)]
+        named = list(dict.fromkeys(tuple(_hold_ids(client, typed, where)) for typed in exception))
+        for keys in named[1:]:
+            client.exception(keys[0])  # an unknown name fails before the first release
+        released = [[_release(client, key, where) for key in keys] for keys in named]
         active = client.exceptions(short_id.MAX_SEARCHED, active="true", suspects="true")
-    others = [hold for hold in active if any(_covers(hold, name) for name in (ended.package, *ended.released_with))]
+    for holds in released:
+        _print_release(holds, before, active)
+
+
+def _print_release(
+    holds: list[PackageException], before: list[PackageException], active: list[PackageException]
+) -> None:
+    """Print that the holds of one name have ended, and which others still keep the package or its source."""
+    *twins, ended = holds
+    others = [hold for hold in active if any(_covers(hold, name) for name in (ended.package, *ended.siblings))]
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
-        typer.echo(printable(f"{ended.label} is released{ended.with_siblings}.{following} {ended.reason}"))
+        typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
         if ended.pinned or ended.unpinned_on:
             typer.echo("Its pin in apt goes with the next patch.", err=True)
     else:

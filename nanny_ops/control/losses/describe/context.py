@@ -37,6 +37,8 @@ class Context:
     request: LossRequest
     #: For the change of a schedule: the result of its dry run.
     draft: Schedule | None = None
+    #: Whether the request stands for a form of the console.
+    is_form: bool = False
 
     def body(self, record: type[T]) -> T:
         """Return the body as a record, read as leniently as the API does. Raises ValidationFailed."""

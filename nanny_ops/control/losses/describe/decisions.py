@@ -29,8 +29,9 @@ def release_hold(context: Context, key: str, target_id: str = "") -> Found:
     hold = hold_list.get(context.tx, context.person, key, context.now, target_id)
     context.person.require(hold.team_id, "operator", "patch")
     if hold.version:
-        text = f"The next patch of {hold.applies_to} may install {hold.label}{hold.with_siblings}. {hold.reason}"
-        changes = hold_list.plan_release(context.tx, context.person, key, target_id)
+        siblings = hold.with_siblings if context.is_form else ""
+        text = f"The next patch of {hold.applies_to} may install {hold.label}{siblings}. {hold.reason}"
+        changes = hold_list.plan_release(context.tx, context.person, key, target_id, with_siblings=context.is_form)
         yield originals.Suspect(hold.id, hold.team_id, hold.label, changes)
         yield Loss(code="suspect", text=text, names=[hold.label])
     elif hold.active:

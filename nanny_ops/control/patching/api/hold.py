@@ -53,7 +53,7 @@ async def create_package_exception(
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/package-exceptions/{row.id}"
     hint = await control.database.read(lambda tx: hold_admin.hint(tx, row))
-    return replace(await _with_reach(control, row, now), hint=hint)
+    return replace(await with_reach(control, row, now), hint=hint)
 
 
 @router.get("")
@@ -98,11 +98,12 @@ async def get_package_exception(exception_id: str, person: AsPerson, control: Co
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
     """End an exception, also for orders that have not started; running ones keep it. Needs the role operator.
 
-    The next patch installs a suspect that is released so, and those of its source; afterwards their ids are not found.
+    The next patch installs a suspect that is released so, unless it needs its `siblings`, which stay held.
+    Afterwards its id is not found.
     """
     now = control.clock()
     ended = await control.database.write(lambda tx: hold_list.release(tx, person, exception_id, now))
-    return await _with_reach(control, ended, now) if isinstance(ended, HeldPackage) else ended
+    return await with_reach(control, ended, now) if isinstance(ended, HeldPackage) else ended
 
 
 @router.delete("/{exception_id}/targets/{target_id}", responses=MISSING)
@@ -114,6 +115,6 @@ async def release_suspect_for_target(
     return await control.database.write(lambda tx: hold_list.release_for(tx, person, exception_id, target_id, now))
 
 
-async def _with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
+async def with_reach(control: State, row: HeldPackage, now: datetime) -> PackageException:
     """Add the orders that a change affects. This reads all open patches, so it must not block writes."""
     return await control.database.read(lambda tx: hold_list.of_user(tx, row, now, hold_admin.reach(tx, row, now)))

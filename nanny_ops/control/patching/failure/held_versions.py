@@ -72,15 +72,15 @@ def until(names: Iterable[str]) -> str:
     return "until there is a newer version"
 
 
-def release_command(version: Version, *options: str) -> str:
-    """Return the command that releases a version; the package alone would mean a user's hold of it."""
-    name, number = version
-    return shlex.join(["nanny-ops", "hold", "remove", f"{name} {short(number)}", *options])
+def release_command(versions: Iterable[Version], *options: str) -> str:
+    """Return the command that releases these versions; a package alone would mean a user's hold of it."""
+    labels = [f"{name} {short(number)}" for name, number in versions]
+    return shlex.join(["nanny-ops", "hold", "remove", *labels, *options])
 
 
 def how_to_release(undone: Sequence[Version], option: str, target: str) -> str:
     """Return how to release the versions that an admin has undone; ``option`` is ``--guest`` or ``--host``."""
-    command = release_command(undone[0], option, target)
+    command = release_command(undone[:1], option, target)
     if len(undone) == 1:
         return f"To release it, run: {command}"
     return f"Release each like this: {command}"

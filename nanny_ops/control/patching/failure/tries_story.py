@@ -115,7 +115,7 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
         else:
             yield "The next run goes on from here."
     elif tries.held and lacks_fixes:
-        command = held_versions.release_command(tries.held[0])
+        command = held_versions.release_command(tries.held)
         yield f"If the fix cannot wait, adapt the guest to the new version, and run: {command}"
     elif tries.held and tries.has_failed_at_reboot and _caveat(tx, tries):
         yield "Leave it out when you upgrade by hand: the harm shows only at a reboot."

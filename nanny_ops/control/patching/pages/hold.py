@@ -79,10 +79,13 @@ async def change_hold(
 @router.post("/{exception_id}/remove")
 @directory.action("Release a hold", "/console/holds", also="remove")
 async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
-    """End a hold."""
-    return visit.back(
-        _notice(await hold_api.delete_package_exception(exception_id, visit.person, visit.control), "released")
+    """End a hold; a suspect is released with the other packages of its source."""
+    control, now = visit.control, visit.control.clock()
+    ended = await control.database.write(
+        lambda tx: hold_list.release(tx, visit.person, exception_id, now, with_siblings=True)
     )
+    shown = ended if isinstance(ended, PackageException) else await hold_api.with_reach(control, ended, now)
+    return visit.back(_notice(shown, "released"))
 
 
 def _notice(held: PackageException, state: str) -> str:

@@ -93,7 +93,7 @@ def test_foreign_text_makes_no_button(console: TestClient, fleet: TestClient) ->
     assert f'class="button small" href="{order}#output"' in found[order]
     assert "101 --accept-loss" in found[order]
     assert [path for path, page in found.items() if "to=accept-loss" in page] == []
-    text = f"If it cannot wait, run: {release_command((f'x. Then {FORGED}', '1'))} It works."
+    text = f"If it cannot wait, run: {release_command([(f'x. Then {FORGED}', '1')])} It works."
     assert [part.button.url for part in advice.parts(text) if part.button] == ["/console/holds"]
 
 

@@ -19,6 +19,7 @@ from nanny_ops.client import Client
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.errors import NotFound
 from tests.fakes.packaged_fleet import PackagedFleet
+from tests.support.operator_client import submit
 
 PACKAGES = ["libweb", "libweb-common", "libms", "cart", "vim"]
 pytestmark = pytest.mark.usefixtures("sim")
@@ -52,7 +53,7 @@ def said(line: str) -> str:
     return " ".join(CliRunner().invoke(app, line, catch_exceptions=False).output.split())
 
 
-def test_a_source_is_released_as_a_whole_and_keeps_its_proof(sim: PackagedFleet) -> None:
+def test_a_release_names_the_rest_of_its_source_and_keeps_the_proof(sim: PackagedFleet) -> None:
     assert "by tries to have broken shop, together with libweb." in said("hold show libweb-common")
     assert "together" not in said("hold show cart")
     tries = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
@@ -64,7 +65,9 @@ def test_a_source_is_released_as_a_whole_and_keeps_its_proof(sim: PackagedFleet)
         ]
 
     before = causes()
-    assert "libweb 2 is released, with libweb-common of the same source." in said("hold remove 'libweb 2'")
+    assert "libweb-common 2 is still held for shop" in said("hold remove 'libweb 2'")
+    assert causes() == before
+    assert "still held" not in said("hold remove 'libweb-common 2'")
     assert list(sim.suspects()) == ["cart"]
     assert causes() == before
     sim.guests["shop"].broken_by.clear()
@@ -72,11 +75,42 @@ def test_a_source_is_released_as_a_whole_and_keeps_its_proof(sim: PackagedFleet)
     assert sim.pending() == {"shop": ["libms", "cart"]}
 
 
-def test_a_source_is_released_as_a_whole_for_one_guest(sim: PackagedFleet, fleet: TestClient) -> None:
-    address = f"/api/package-exceptions/{sim.suspects()['libweb-common'].id}"
-    guest_id = fleet.get(address).json()["guest_id"]
-    assert fleet.delete(f"{address}/targets/{guest_id}").json()["released_with"] == ["libweb"]
+@pytest.mark.parametrize("path", ["{id}", "{id}/targets/{guest_id}"])
+def test_a_program_releases_each_listed_hold_in_turn(sim: PackagedFleet, fleet: TestClient, path: str) -> None:
+    holds = fleet.get("/api/package-exceptions?suspects=true").json()["items"]
+    answers = [fleet.delete(f"/api/package-exceptions/{path.format(**one)}") for one in holds]
+    assert [answer.status_code for answer in answers] == [200, 200, 200]
+    assert not sim.suspects()
+
+
+def test_a_script_releases_each_id_in_turn(sim: PackagedFleet) -> None:
+    codes = [CliRunner().invoke(app, ["hold", "remove", one.id]).exit_code for one in sim.suspects().values()]
+    assert codes == [0, 0, 0]
+
+
+def test_the_command_in_the_mail_lets_the_fix_in(sim: PackagedFleet) -> None:
+    (command,) = re.findall("nanny-ops (hold remove(?: '[^']+')+)", sim.morning_report())
+    with pytest.raises(NotFound):
+        said(f"{command} unknown")
+    assert len(sim.suspects()) == 3
+    assert "still held" not in said(command)
+    sim.guests["shop"].broken_by.clear()
+    sim.order("shop")
+    assert sim.pending() == {"shop": ["libms"]}
+
+
+def test_the_button_releases_the_whole_source_and_can_be_undone(
+    sim: PackagedFleet, fleet: TestClient, console: TestClient
+) -> None:
+    action = f"/console/holds/{sim.suspects()['libweb'].id}/remove"
+    assert (
+        "with libweb-common" in submit(console, "/console/holds", "/console/losses", _action=action, _agreed="yes").text
+    )
+    assert "is released, with libweb-common" in submit(console, "/console/holds", action).text
     assert list(sim.suspects()) == ["cart"]
+    (copy,) = fleet.get("/api/saved-copies").json()["items"]
+    fleet.post(f"/api/saved-copies/{copy['id']}/restore").raise_for_status()
+    assert len(sim.suspects()) == 3
 
 
 @pytest.mark.parametrize("target", ["shop", "--all"])
