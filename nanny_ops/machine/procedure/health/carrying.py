@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.difference import without_quotes
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.unit import manager_of
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.proxmox import quorum
 from nanny_ops.protocol.agents.restart import unit_problem
@@ -103,7 +104,7 @@ def _is_safe(row: str) -> bool:
         return False
     match row.split("\t"):
         case ["unit" | "script", name, *_]:
-            return _UNIT.fullmatch(name) is not None
+            return bool(_UNIT.fullmatch(name) or manager_of(name))
         case ["answer", _protocol, socket, *_]:
             return _DATABASE_SOCKET.fullmatch(socket) is not None
         case _:

@@ -23,6 +23,7 @@ from nanny_ops.machine.procedure.health.kinds import (
     ports,
     services,
     signs,
+    user_managers,
     web_pages,
 )
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
@@ -34,6 +35,7 @@ from nanny_ops.machine.procedure.health.scene import Scene
 KINDS = (
     addresses.KIND,
     services.KIND,
+    user_managers.KIND,
     containers.KIND,
     ports.KIND,
     jobs.KIND,

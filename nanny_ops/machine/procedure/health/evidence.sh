@@ -4,9 +4,10 @@
 # For a unit or a file, a later time or size may follow; what the log has gained before that is left out.
 export LC_ALL=C
 if [ "$1" = unit ]; then
-    log_of "$2" --until "$3" 100 | tail -c 8000
+    case $2 in user@*/*) reader=log_of_user_unit ;; *) reader=log_of ;; esac
+    $reader "$2" --until "$3" 100 | tail -c 8000
     printf '\n--\n'
-    log_of "$2" --since "${4:-$3}" 60 | cut -c 1-600 | tail -c 8000
+    $reader "$2" --since "${4:-$3}" 60 | cut -c 1-600 | tail -c 8000
 elif [ "$1" = container ]; then
     export HOME=/root PATH="$PATH:/snap/bin" DOCKER_HOST=unix:///var/run/docker.sock
     # A container that was recreated has no earlier lines.

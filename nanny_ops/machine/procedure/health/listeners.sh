@@ -8,6 +8,7 @@
 #   backend   PORT                                  a proxy passes another or an unknown protocol to it
 #   site      NAME PID PORTS [alias]                PORTS are empty if unknown
 #   web       remote|streams                        a proxy passes requests to other machines, or carries other protocols
+#   user_port PORT UNIT                             the service of a user holds it
 #   own       UNIT                                  it runs, and was not installed as a part of the distribution
 #
 # What cannot be read in time is left out. Such a port is not asked, and the report says so.
@@ -39,6 +40,12 @@ listeners=$({
         close(file)
         return pid "\t" word(name "") "\t" word(unit "")
     }
+    function print_user_port(port, file,    line) {
+        while ((getline line <file) > 0) if (match(line, /user@[0-9]+\.service\/([^\/]*\.slice\/)*[A-Za-z0-9:_.@-]+\.service/)) {
+            line = substr(line, RSTART, RLENGTH); sub(/\/.*\//, "/", line); print "user_port\t" port "\t" line; break
+        }
+        close(file)
+    }
     $1 == "process" { service[$2] = $3; next }
     function list(file, container,    line, field, place, port, pid, outer, i) {
         while ((getline line <file) > 0) {
@@ -48,6 +55,7 @@ listeners=$({
             if (seen[port, pid]++ || container == "" && port in is_published) continue
             i = split(container == "" ? port : (container, port) in published ? published[container, port] : 0, outer, " ")
             for (; i > 0; i--) print "listener\t" outer[i] "\t" port "\t" place[1] "\t" owner(pid)
+            if (container == "") print_user_port(port, pid "/cgroup")
         }
         close(file)
     }
@@ -59,7 +67,7 @@ listeners=$({
     /^([0-9]+|self)\/fd:$/ { pid = $0 + 0 }
     pid > 1 && /^l.* socket:\[[0-9]+\]$/ { inode = substr($NF, 9, length($NF) - 9); if (!(inode in holder) || pid < holder[inode]) holder[inode] = pid }
     END { list("net/tcp", ""); list("net/tcp6", ""); for (first in inside) { list(first "/net/tcp", first); list(first "/net/tcp6", first) } }
-' | head -n 80)
+' | awk '++rows[$1] <= 80')
 {
     printf '%s\n' "$listeners"
     [ -d /run/systemd/system ] || service_rows | awk '$2 == "running" && (" " $9 " " $10) ~ / \/(opt|srv|home|usr\/local)\// { print "own\t" $1 }'

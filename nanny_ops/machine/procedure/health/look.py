@@ -101,16 +101,21 @@ class Look:
 
     @cached_property
     def served(self) -> Profile:
-        """Return the profile, with the programs of Supervisor and running containers as services."""
+        """Return the profile, with users' units, the programs of Supervisor and running containers as services."""
         states = {"active": "running", "failed": "failed", "activating": "starting"}
         programs = [
             Item("service", name, states[found.active], unit=name)
             for name, found in self.units.items()
             if name.startswith(SUPERVISED) and found.active in states
         ]
+        of_users = {name: found for name, found in self.units.items() if unit.manager_of(name)}
+        programs += [
+            Item("service", name, state, unit=name) for name, one in of_users.items() if (state := _state(one))
+        ]
         running = [one for one in self.containers.values() if one.is_up]
         programs += [Item("service", one.name, "running", unit=one.name) for one in running]
         owners = {port: one.name for one in running for port, _inner in one.published}
+        owners |= {f"tcp/{port}": name for port, name in self.fields("user_port", 2) if name in of_users}
         taken = profile.parse(self.profile_rows) or Profile("", ())
         items = (replace(item, unit=owners[item.name]) if item.name in owners else item for item in taken.items)
         return replace(taken, items=(*items, *programs))
@@ -294,6 +299,15 @@ class Look:
         return found
 
 
+def _state(service: Unit) -> str:
+    """Return the state that the profile would give a service of the system; empty if it would not list it."""
+    if service.active == "failed" or (service.sub.startswith("auto-restart") and service.result != "success"):
+        return "failed"
+    if service.active == "activating":
+        return "starting"
+    return "running" if service.is_up and service.sub != "exited" else ""
+
+
 def queries(
     before: Look | None,
     *,
@@ -311,10 +325,11 @@ def queries(
     names, room = [], MAX_NAMES
     jobs = before.frequent_jobs if before else []  # systemd lists an idle unit only by its name
     for name, found in before.units.items() if before and before.has_systemd else ():
-        is_asked = found.is_up and found.file_state != "static"
+        is_asked = found.is_up and found.file_state != "static" and not unit.manager_of(name)
         is_asked = is_asked and not name.startswith((SUPERVISED, CONTAINER, "systemd-"))
         if is_asked and (room := room - len(name) - 1) > 0:
             names.append(name)
+    of_users = list(filter(unit.manager_of, before.units)) if before else []
     containers = shell.query("containers", *(["--prove"] if prove else []), seconds=140, max_output=50_000)
     sockets = [path for path, answer in before.databases.items() if answer.serves] if before else ["--all"]
     stopped = ["--also", *(name for name in names if name.endswith(".service"))] if test_stopped else []
@@ -328,7 +343,7 @@ def queries(
     ]
     return [
         probe_checks.profile_query(),
-        query("units", *([*names, *jobs] if before else ["--all"]), seconds=60, max_output=160_000),
+        query("units", *([*names, *jobs, *of_users] if before else ["--all"]), seconds=60, max_output=160_000),
         *([] if states_only else of_next_start),
         query("signs", *(["--no-logs"] if states_only else since), seconds=100, max_output=36_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),

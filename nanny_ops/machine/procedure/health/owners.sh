@@ -19,6 +19,7 @@ own_files() { # unit
         grep -vE '/(python[0-9.]*|perl|php[0-9.]*|java|node|ruby|sh|bash|env|busybox)$' | with_folders
 }
 configuration() { # unit
+    set -- "${1#user@*/}"
     stem=$(echo "${1#supervisor:}" | sed 's/[^A-Za-z].*//')
     [ -n "$stem" ] || return 0
     files=$(find "/etc/$stem/" "/etc/${stem}2/" "/etc/$stem.conf" "/etc/default/$stem" "/etc/conf.d/$stem" "/etc/${1%%[:.]*}/" ! -type d | head -n 1000)

@@ -10,7 +10,7 @@ from nanny_ops.diagnosis.profile import Change, Item
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.unit import Unit
+from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 
 #: A service is unsteady if it has had two automatic restarts, the last within so many seconds.
 RECENT = 900
@@ -37,14 +37,14 @@ class Scene:
 
     @cached_property
     def new(self) -> list[Item]:
-        """Return the items that the profile has gained, without containers: those never succeed a service."""
+        """Return the new items of the profile, without containers and users' units, which succeed no service."""
         arrived = profile.new_items(self.before.served, self.now.served)
-        return [item for item in arrived if not item.name.startswith(CONTAINER)]
+        return [item for item in arrived if not item.name.startswith(CONTAINER) and not manager_of(item.name)]
 
     @property
     def has_new_unit(self) -> bool:
         """Return whether the update has enabled a new unit, which may do the work of one that is gone."""
-        units = self.now.units.values()
+        units = (unit for unit in self.now.units.values() if not manager_of(unit.name))
         return any(unit.is_enabled and unit.is_up and self.before.find(unit.name) is None for unit in units)
 
     def has_new_process(self, name: str) -> bool:

@@ -20,7 +20,9 @@ _PARTS = {
     "http_code": ("docker",),
     "listeners": ("docker", "sites"),
     "network/network": ("docker",),
-    "start": ("docker",),
+    "evidence": ("init/managers",),
+    "start": ("docker", "init/managers"),
+    "units": ("init/managers", "user_units"),
     "logs/sources": (
         "docker",
         "logs/places",
@@ -30,8 +32,8 @@ _PARTS = {
     ),
     "next_start": ("config_tests", *_LOG_FILES, "needs"),
     "runtimes": ("needs",),
-    "owners": ("file_owners",),
-    "uses": ("file_owners",),
+    "owners": ("file_owners", "init/managers"),
+    "uses": ("file_owners", "init/managers"),
     "plugins": ("own_program",),
     "signs": (*_LOG_FILES, "logs/vocabulary.awk", "logs/stamps.awk", "logs/permanent_errors", "logs/repeats"),
 }

@@ -2,11 +2,13 @@
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 #: Before the name of a program that Supervisor runs.
 SUPERVISED = "supervisor:"
+#: The service of a lingering user, as the journal names it: ``user@1000.service/web.service``.
+_OF_USER = re.compile(r"(user@[0-9]{1,10}\.service)/[A-Za-z0-9:_.@\\-]+\.service")
 _SECONDS = {"ms": 0.001, "s": 1, "min": 60, "h": 3600, "d": 86_400}
 #: How systemd prints a time.
 TIMESTAMP = "%a %Y-%m-%d %H:%M:%S UTC"
@@ -77,8 +79,8 @@ class Unit:
 
     @property
     def is_service(self) -> bool:
-        """Return whether it is a service that the init system can start."""
-        return self.has_script or self.name.endswith(".service")
+        """Return whether it is a service that the init system can start; that of a user is none."""
+        return self.has_script or (self.name.endswith(".service") and not manager_of(self.name))
 
     @property
     def is_up(self) -> bool:
@@ -119,7 +121,8 @@ def parse(fields: Sequence[str]) -> Unit | None:
     """Return the unit of a row of ``units.sh``; None if it is another row."""
     match fields:
         case ["unit", *values] if len(values) == len(_FIELDS.split()):
-            return _of_systemd(dict(zip(_FIELDS.split(), values, strict=True)))
+            row = dict(zip(_FIELDS.split(), values, strict=True))
+            return _of_user(row) if manager_of(row["name"]) else _of_systemd(row)
         case ["script", *values] if len(values) == len(_SCRIPT_FIELDS.split()):
             return _of_script(dict(zip(_SCRIPT_FIELDS.split(), values, strict=True)))
         case ["program", name, state, pid]:
@@ -132,6 +135,12 @@ def parse(fields: Sequence[str]) -> Unit | None:
             return Unit(name=name, pid=number(pid), started=number(written), has_status=False)
         case _:
             return None
+
+
+def manager_of(name: str) -> str:
+    """Return the system's unit that runs the service of a user, such as ``user@1000.service``; empty for any other."""
+    found = _OF_USER.fullmatch(name)
+    return found[1] if found else ""
 
 
 def number(text: str) -> int:
@@ -164,6 +173,13 @@ def _of_systemd(row: dict[str, str]) -> Unit:
         is_daemon=row["type"] in ("forking", "notify", "notify-reload"),
         is_at_work=row["sub"] in ("running", "start") and is_job and not _HOUSEKEEPING.match(row["name"]),
     )
+
+
+def _of_user(row: dict[str, str]) -> Unit:
+    """Return a unit that can neither pass for one of the system, nor put off a reboot as a job."""
+    # Each quadlet is "generated", and a unit may be enabled for multi-user.target, which a user's manager lacks.
+    at_boot = bool(row["wanted_by"] or row["required_by"])
+    return replace(_of_systemd(row), aliases=(), is_at_work=False, at_boot=at_boot)
 
 
 def _of_script(row: dict[str, str]) -> Unit:

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2086
 # Print how the services of a target are doing; look.py reads the rows, whose fields are separated by tabs.
-# Arguments: --all, or the units that ran before, which systemd may have unloaded by now.
+# Arguments: --all, or the units that ran before, which systemd may have unloaded by now. Follows user_units.sh.
 export TZ=UTC LC_ALL=C
 cd / || exit
 now=$(date +%s)
@@ -11,6 +11,11 @@ every='' since=180 recent=20
 if [ -d /run/systemd/system ]; then
     wanted=Id,Names,Type,ActiveState,SubState,Result,UnitFileState,LoadState,NRestarts,ExecMainPID,ExecMainStartTimestamp
     wanted=$wanted,ExecMainExitTimestamp,ExecMainStatus,TimeoutStartUSec,Restart,CPUUsageNSec,Job,WantedBy,RequiredBy,TriggeredBy
+    of_users=''
+    for name; do
+        shift
+        case $name in user@*/*) of_users="$of_users $name" ;; *) set -- "$@" "$name" ;; esac
+    done
     shown=$(timeout 30 systemctl show $every -p $wanted,InactiveExitTimestamp -- '*.service' '*.timer' '*.socket' '*.path' '*.mount' "$@") || exit
     # The journal tells a crash from a program that ends in order to be started again.
     printf '%s\n\n' "$shown" | awk -v wanted=$wanted -v every=$every '
@@ -42,6 +47,7 @@ if [ -d /run/systemd/system ]; then
             print row "\t" failures
         }
         { split("", has) }' || exit
+    user_units $of_users
     timeout 5 systemctl list-timers --full --no-legend 2>/dev/null | awk '$4 == "UTC" && NR <= 40 { print "next_run\t" $NF "\t" $2 " " $3 }'
     # Without nesting, journald of Debian 13 cannot start, and journalctl prints nothing or old lines, and ends with 0.
     case $(systemctl is-active systemd-journald.service) in failed | inactive) printf 'no_journal\n' ;;

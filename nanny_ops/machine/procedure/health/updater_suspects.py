@@ -60,7 +60,7 @@ def after_failure(facts: JobFacts) -> list[Suspect]:
 def is_its(application: Suspect, unit: str) -> bool:
     """Return whether a service is named after an application."""
     name = _folded(application.name.partition(":")[2].removeprefix("alpine-"))
-    service = _folded(unit.removesuffix(".service"))
+    service = _folded(unit.rpartition("/")[2].removesuffix(".service"))
     return bool(name and service) and (name in service or name.startswith(service))
 
 

@@ -96,7 +96,7 @@ web_roots() {
 }
 of_service() {
     definition=$(definition_of "$user")
-    [ ! -d /run/systemd/system ] || home=$(systemctl show -p WorkingDirectory -- "$user" | absolute)
+    [ ! -d /run/systemd/system ] || home=$(ask_manager "$user" show -p WorkingDirectory | absolute)
     application "$home"
     for word in $(printf '%s\n' "$definition" | absolute); do
         case ${word##*/} in

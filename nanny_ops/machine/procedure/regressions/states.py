@@ -11,8 +11,10 @@ from nanny_ops.machine.procedure.health import abilities, baseline, difference, 
 from nanny_ops.machine.procedure.health.asking import caller
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.finding import Finding
+from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.logs.symptoms import QUIET
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import stops
 from nanny_ops.machine.procedure.regressions.period import Period
@@ -92,7 +94,7 @@ def _look(context: JobContext, period: Period) -> States:
     stopped = stops.on_purpose(context.target, before, now)
     found = losses(period, now, stopped, baseline.unsteady(context, period.good_state))
     symptoms = [to_symptom(finding, now) for finding in found]
-    symptoms += restarted_containers(period, now)
+    symptoms += restarted_containers(period, now) + restarted_user_units(period, now)
     failed, unasked = _run_probes(context, period, now)
     lost = {finding.change.item.name for finding in found}
     symptoms += [one for one in failed if one.regression.service not in stopped | lost]
@@ -100,8 +102,10 @@ def _look(context: JobContext, period: Period) -> States:
     unasked += [name for name, answer in now.answers.items() if not answer.steps]
     starting = {name for name, unit in now.units.items() if unit.is_on_its_way}
     unread = [f"The check '{name}' could not run." for name in unasked]
+    silent = user_managers.unread(before, now)
+    unread += [f"The services of {name} could not be read." for name in sorted(set(map(manager_of, silent)))]
     span = (now.time, now.time + round(context.pace.tick() - began))
-    return States(now, symptoms, stopped, {*starting, *lost, *unasked}, unread, [span])
+    return States(now, symptoms, stopped, {*starting, *lost, *unasked, *silent}, unread, [span])
 
 
 def to_symptom(finding: Finding, now: Look) -> Symptom:
@@ -132,21 +136,37 @@ def restarted_containers(period: Period, now: Look) -> list[Symptom]:
     for name, container in now.containers.items():
         old = period.good_state.before.containers.get(name)
         has_crashed = container.restarts >= 2 and container.result != "success" and container.started > earliest
-        if old is None or old.restarts or not has_crashed:
-            continue
-        regression = Regression(
-            key=key_of("process", name, name),
-            signal="process",
-            subject=name,
-            service=name,
-            since=stamp(container.started),
-            last_at=stamp(container.started),
-            text=f"Docker has restarted {name} {counted(container.restarts, 'time')}.",
-            before="Before the patch, it had needed no restart.",
-        )
-        # Docker tells neither when the first restart was, nor how much use came before it.
-        found.append(Symptom(bounded(regression), worked_at=container.started))
+        if old is not None and not old.restarts and has_crashed:
+            found.append(_restarted(container, "Docker"))
     return found
+
+
+def restarted_user_units(period: Period, now: Look) -> list[Symptom]:
+    """Return the same for the services of users, whose crashes the counts of the logs leave out."""
+    found = []
+    for name, unit in now.units.items():
+        old, manager = period.good_state.before.units.get(name), now.units.get(manager_of(name))
+        if manager is None or old is None or old.restarts or not old.is_up or not unit.is_alive:
+            continue
+        is_late = unit.started > max(period.patches[-1].ended, manager.started + SETTLED)
+        if is_late and unit.restarts >= 2 and unit.failures >= 2:
+            found.append(_restarted(unit, "systemd"))
+    return found
+
+
+def _restarted(unit: Unit, keeper: str) -> Symptom:
+    regression = Regression(
+        key=key_of("process", unit.name, unit.name),
+        signal="process",
+        subject=unit.name,
+        service=unit.name,
+        since=stamp(unit.started),
+        last_at=stamp(unit.started),
+        text=f"{keeper} has restarted {unit.name} {counted(unit.restarts, 'time')}.",
+        before="Before the patch, it had needed no restart.",
+    )
+    # Neither tells when the first restart was, nor how much use came before it.
+    return Symptom(bounded(regression), worked_at=unit.started)
 
 
 def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Symptom], list[str]]:

@@ -5,12 +5,16 @@ import signal
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.container import Container
+from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.unit import Unit
+from nanny_ops.machine.procedure.health.unit import Unit, manager_of
 from nanny_ops.machine.procedure.target_query import Commands, Query
 
 #: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
-_LAST_WORDS = 'journalctl -q -o cat -n 2 _PID=1 "UNIT=$1"'
+_LAST_WORDS = """case $1 in
+user@*/*) uid=${1%%.*}; journalctl -q -o cat -n 2 "_UID=${uid#user@}" "USER_UNIT=${1#*/}" ;;
+*) journalctl -q -o cat -n 2 _PID=1 "UNIT=$1" ;;
+esac"""
 #: The exit codes that ``docker stop`` leaves.
 _OF_DOCKER_STOP = (0, 128 + signal.SIGKILL, 128 + signal.SIGTERM)
 MAX_ASKED = 20
@@ -29,6 +33,9 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
             continue
         old, unit = before.find(item.name), now.find(item.name)
         if old is None or not old.has_status or old.is_at_work:
+            continue
+        manager = now.units.get(manager_of(item.name))
+        if user_managers.is_missing(item.name, now) and manager and (manager.is_alive or manager.active == "failed"):
             continue
         if isinstance(unit, Container) and unit.exit_status and not unit.is_on_its_way:
             ended.append(unit)

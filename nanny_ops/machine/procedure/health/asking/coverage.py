@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import OK, WARNING, Look
-from nanny_ops.machine.procedure.health.unit import SUPERVISED
+from nanny_ops.machine.procedure.health.unit import SUPERVISED, manager_of
 from nanny_ops.machine.procedure.health.web import pages, web_ports
 from nanny_ops.machine.procedure.health.web.pages import Page
 
@@ -108,4 +108,4 @@ def _applications(unasked: list[str], asked: Collection[str], look: Look) -> lis
 
 def _is_own(name: str, look: Look) -> bool:
     """Return whether a service was added by the guest's owner, and is no part of the distribution."""
-    return name.startswith((CONTAINER, SUPERVISED)) or look.has("own", name)
+    return name.startswith((CONTAINER, SUPERVISED)) or bool(manager_of(name)) or look.has("own", name)

@@ -1,18 +1,19 @@
 # shellcheck shell=sh
 # What the health check asks of the init system, as systemd answers it. scripts.sh has the same functions for the others.
+# A script that reads the definition of a service, or starts one, needs managers.sh too.
 
 # Print "PID SERVICE" for each process of a service.
 service_processes() {
     grep -s '' /proc/[0-9]*/cgroup | sed -n 's|^/proc/\([0-9]*\)/.*:/system\.slice/\([^/]*\.slice/\)*\([^/]*\.service\).*|\1 \3|p'
 }
-main_process() { systemctl show -p MainPID -- "$1" | tr -cd 0-9; }
-program_of() { systemctl show -p ExecStart -- "$1" | sed -n 's/^ExecStart={ path=\([^ ]*\).*/\1/p' | head -n 1; }
+main_process() { ask_manager "$1" show -p MainPID | tr -cd 0-9; }
+program_of() { ask_manager "$1" show -p ExecStart | sed -n 's/^ExecStart={ path=\([^ ]*\).*/\1/p' | head -n 1; }
 # Print a text with the paths that define and start a service. Of a masked unit, systemd knows no file.
-definition_of() { systemctl show -p FragmentPath,DropInPaths,ExecStart,ExecStartPre,EnvironmentFiles -- "$1"; ls -d "/lib/systemd/system/$1"; }
-needed_by() { systemctl show -p BindsTo,Requires,Requisite,PartOf -- "$1" | tr '= ' '\n' | grep '\.service$' | grep -v '^systemd-'; }
+definition_of() { ask_manager "$1" show -p FragmentPath,DropInPaths,ExecStart,ExecStartPre,EnvironmentFiles; ls -d "/lib/systemd/system/$1"; }
+needed_by() { [ "${1#*/}" != "$1" ] || systemctl show -p BindsTo,Requires,Requisite,PartOf -- "$1" | tr '= ' '\n' | grep '\.service$' | grep -v '^systemd-'; }
 # Neither waits for the start.
-start_services() { systemctl reset-failed -- "$@"; systemctl start --no-block -- "$@"; }
-restart_services() { systemctl try-restart --no-block -- "$@"; }
+start_services() { tell_managers reset-failed "$@"; tell_managers start "$@"; }
+restart_services() { tell_managers try-restart "$@"; }
 
 # Print "SERVICE PATH" for the files that get the output of a service in place of the system's log.
 output_files() { :; }

@@ -17,6 +17,7 @@ from nanny_ops.machine.procedure.health.finding import (
     note,
     starting,
 )
+from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.kinds.kind import Kind
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.scene import RECENT, Scene
@@ -48,7 +49,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     old = scene.before.units.get(item.name)
     if old is None or not old.has_status:
         return _of_process(scene, change, old)
-    if _present_unit(scene, item):
+    if _present_unit(scene, item) or user_managers.is_missing(item.name, scene.now):
         return None
     if not change.lost:
         return Finding(change, "note")

@@ -9,7 +9,7 @@ from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.health.unit import SUPERVISED
+from nanny_ops.machine.procedure.health.unit import SUPERVISED, manager_of
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.patch_scripts.assembled import compact, restart_functions
 from nanny_ops.protocol.patch_report import LATENT
@@ -47,7 +47,7 @@ def is_harmless(name: str, findings: Sequence[Finding], now: Look) -> bool:
 
 def _runs(name: str, now: Look) -> bool:
     unit = now.find(name)
-    return unit is not None and unit.sub == "running" and not name.startswith(SUPERVISED)
+    return unit is not None and unit.sub == "running" and not name.startswith(SUPERVISED) and not manager_of(name)
 
 
 def query(names: Sequence[str], spared: Sequence[str]) -> Query:
