@@ -143,7 +143,13 @@ report_podman() (
     done <"$root/etc/passwd"
     user_files_have '"id"' "$@"
     # A store that could not be read in time may have images.
-    case $? in 1 | 2) ;; *) not_checked "Podman's images" ;; esac
+    case $? in 1 | 2) exit 0 ;; esac
+    # An updater has its own line in the report, and serves only one user's units that ask for it.
+    if grep -q -s '^[^#]*podman.* auto-update' "$root"/etc/nanny-ops/update.d/*; then
+        not_checked "Podman's images without an updater"
+    else
+        not_checked "Podman's images"
+    fi
 )
 
 report_snaps() {

@@ -2,7 +2,7 @@
 
 import os
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -71,7 +71,9 @@ class DockerGuest:
 
 
 @contextmanager
-def docker_lab(directory: Path, count: int = 1) -> Iterator[list[DockerGuest]]:
+def docker_lab(
+    directory: Path, count: int = 1, image: Callable[[Path], Path] = docker_image
+) -> Iterator[list[DockerGuest]]:
     """Open a lab of one node whose guests have snapshots, and wait for their engines."""
     need_real_containers()
     plan = LabPlan(nodes=1, guests=(count + 1) * 3 // 2 + 1, real=count, version="9.2")
@@ -81,7 +83,7 @@ def docker_lab(directory: Path, count: int = 1) -> Iterator[list[DockerGuest]]:
         for vmid in lab.real_vmids():
             lab.cluster.update(vmid, rootfs=f"thin:vm-{vmid}-disk-0,size=4G")
             container = lab.power.container(vmid)
-            container.create(docker_image(lab.cache), lab.cluster.guests[vmid].name, systemd=True)
+            container.create(image(lab.cache), lab.cluster.guests[vmid].name, systemd=True)
             (container.rootfs / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
             guests.append(DockerGuest(lab, vmid, equip(container, directory / "registry")))
             lab.start(vmid)

@@ -17,6 +17,7 @@ from nanny_ops.lab.images.machine_image import machine_image
 #: Debian 12 has only Compose 1.
 SUITE = "trixie"
 PACKAGES = ("docker.io", "docker-cli", "docker-compose", "docker-registry", "iptables", "busybox-static", "curl")
+PODMAN = ("podman", "crun", "uidmap", "dbus-user-session", "libpam-systemd")
 UNITS = ("containerd.service", "docker.service", "docker-registry.service")
 REGISTRY = f"""version: 0.1
 storage: {{filesystem: {{rootdirectory: {registry.FOLDER}}}, maintenance: {{uploadpurging: {{enabled: false}}}}}}
@@ -29,6 +30,13 @@ def docker_image(cache: Path) -> Path:
     base = machine_image(cache, SUITE)
     recipe = hashlib.sha256(f"{base.name}\n{PACKAGES}\n{INSTALL}".encode()).hexdigest()[:12]
     return made_once(cache / f"docker-{SUITE}-{recipe}", lambda root: install(base, root, PACKAGES, SUITE))
+
+
+def podman_image(cache: Path) -> Path:
+    """Return the same image with Debian's Podman, also for users. Raises MachineError."""
+    base = docker_image(cache)
+    recipe = hashlib.sha256(f"{base.name}\n{PODMAN}".encode()).hexdigest()[:12]
+    return made_once(cache / f"podman-{SUITE}-{recipe}", lambda root: install(base, root, PODMAN, SUITE))
 
 
 def equip(container: Container, folder: Path) -> Registry:

@@ -47,6 +47,11 @@ CASES: list[tuple[str, dict[str, str], str]] = [
     (PODMAN_TIMER, PODMAN | {f"var/lib/{IMAGES}": "[]"}, ""),
     ("", PODMAN | {f"var/lib/{IMAGES}": '[{"id":"1"}]'}, "Podman's images"),
     ("", PODMAN | {f"srv/app/.local/share/{IMAGES}": '[{"id":"1"}]'}, "Podman's images"),
+    (
+        "",
+        PODMAN | {f"var/lib/{IMAGES}": '[{"id":"1"}]', "etc/nanny-ops/update.d/pods": "exec podman auto-update"},
+        "Podman's images without an updater",
+    ),
     ("", {"var/lib/snapd/snaps/nextcloud_7.snap": ""}, "snaps"),
     ("", {"var/lib/snapd/snaps/core22_7.snap": ""}, ""),
 ]

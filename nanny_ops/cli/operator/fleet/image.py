@@ -45,6 +45,8 @@ def list_images(
         warn("Only a check of a guest finds its containers; 'nanny-ops patch GUEST --dry-run' checks one now.")
     if not as_json and any(row.state == "unchecked" for row in found):
         warn("No registry was asked for the unchecked images. An admin switches that on with 'nanny-ops image enable'.")
+    if not (as_json or is_piped()) and any(row.why == "docker_run" for row in found):
+        warn("For containers of docker run, see 'Move from docker run to Compose' in docs/applications.md.")
 
 
 def _in_words(row: ImageRow) -> dict[str, str]:

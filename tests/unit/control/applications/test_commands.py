@@ -76,7 +76,7 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fl
     admin, database = {"email": "root@example.com", "password": PASSWORD}, site.sim.database
     database.write_now(lambda tx: users.add(tx, admin["email"], "admin", users.hash_password(PASSWORD), site.sim.now))
     fleet.headers["Authorization"] = f"Bearer {fleet.post('/api/auth/login', json=admin).json()['access_token']}"
-    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```sh\n(nanny-ops .*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
     assert re.search(rf"110 shop +shop +web +{APP} +pending", outputs[2])

@@ -13,7 +13,7 @@ ask_user() { # UID, arguments of systemctl
 ask_manager() { # unit, arguments of systemctl
     asked_unit=$1 && shift
     case $asked_unit in
-        user@*/*) ask_user "$(uid_of "$asked_unit")" "$@" -- "${asked_unit#*/}" | grep = ;;
+        user@*/*) ask_user "$(uid_of "$asked_unit")" "$@" -- "${asked_unit#*/}" | grep '=' ;;
         *) systemctl "$@" -- "$asked_unit" ;;
     esac
 }
