@@ -1,6 +1,6 @@
 """The container images in a patch: what its order says about them, and what its result means."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from typing import Any
@@ -135,3 +135,12 @@ def offered(tx: Tx, status: Upkeep | None) -> set[tuple[str, str]]:
 def pending(tx: Tx, status: Upkeep | None) -> set[str]:
     """Return the images of a guest that may have updates, by their names among packages."""
     return {as_package(item.image) for _, _, item in Guest.of(tx, status).services() if item.may_have_update}
+
+
+def still_downgraded(status: Upkeep | None, versions: Iterable[tuple[str, str]], report: PatchReport) -> set[str]:
+    """Return the downgraded images whose holds outlast a patch, even if their registries are not asked."""
+    known = Known.of(status)
+    updated = {as_package(item.image) for item in report.images if item.why in ("", "current")}
+    updated -= {update.source for update in report.downgraded}
+    behind = {name for name, digest in versions if known.digests(name) and digest not in known.digests(name)}
+    return behind - updated

@@ -57,10 +57,11 @@ def play(opened: Site, guest: DockerGuest, mails: list[str]) -> dict[str, str]:
     seen["repeat"] = json.loads(succeed(f"{command} --yes --json"))["outcome"]
 
     succeed(patch)
+    seen["held"] = succeed("hold list")
     seen["after_next_patch"] = running()
     guest.registry.push("app:latest", f"echo 3 >/version; {STAYS}")
     succeed(patch)
-    return seen | {"after_correction": running()}
+    return seen | {"after_correction": running(), "holds": succeed("hold list --json --suspects").strip()}
 
 
 def main(home: Path) -> None:

@@ -18,3 +18,5 @@ def test_the_command_of_the_mail_brings_the_application_back_with_the_data_of_th
     assert seen["repeat"] == "nothing_to_do"
     assert seen["after_next_patch"] == "1\nmonday"
     assert seen["after_correction"] == "3\nmonday"
+    assert "app:latest" in seen["held"]
+    assert seen["holds"] == "[]"

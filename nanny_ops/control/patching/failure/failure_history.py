@@ -533,6 +533,8 @@ def _after_harmless(
     """Return the history after a patch that has left its target no worse than it has found that."""
     (report,) = _reports(tx, patch, ())
     pending = pending_names(tx, patch)
+    status = patch_status_store.find(tx, *status_update.place(tx, patch)) if old.downgraded else None
+    pending |= image.still_downgraded(status, set(old.downgraded).intersection(old.undone), report)
     new = replace(
         old,
         is_half_installed=old.is_half_installed and report.leaves_half_installed,

@@ -6,7 +6,8 @@ import pytest
 from nanny_ops.control.applications.status import KEY, Known
 from nanny_ops.control.patching import image
 from nanny_ops.errors import Conflict
-from nanny_ops.protocol.application import Applications, OutsideData, Project, Service
+from nanny_ops.protocol.application import Applications, ImageUpdate, OutsideData, Project, Service
+from nanny_ops.protocol.patch_report import PatchReport
 from tests.unit.control.downgrades.stored_guest import APP, Guest
 from tests.unit.protocol.test_downgrade import update
 
@@ -42,3 +43,24 @@ def test_the_plan_warns_of_migrated_data_of_a_share_and_of_the_other_image(guest
     assert "migrated" in migration
     assert "/mnt/nas" in share
     assert WORKER in other
+
+
+@pytest.mark.parametrize(
+    ("runs", "why", "is_downgrade", "is_held"),
+    [
+        ("old", "", True, True),
+        ("old", "suspect", False, True),
+        ("next", "", False, False),
+        ("bad", "label", False, False),
+    ],
+    ids=["the downgrade", "a later patch", "the correction", "pulled by hand"],
+)
+def test_a_downgraded_image_is_held_until_its_correction(
+    guest: Guest, runs: str, why: str, is_downgrade: bool, is_held: bool
+) -> None:
+    service = Service(name="web", image=WEB.removeprefix("image:"), digests=[runs])
+    applications = Applications(projects=[Project(name="shop", services=[service])])
+    guest.status.body[KEY] = msgspec.to_builtins(Known(applications=applications))
+    images = [ImageUpdate(project="shop", service="web", image=service.image, why=why)]
+    report = PatchReport(images=images, downgraded=guest.machine.updates if is_downgrade else [])
+    assert bool(image.still_downgraded(guest.status, [(WEB, "bad")], report)) is is_held
