@@ -1,13 +1,12 @@
 """Reports: what a schedule's run, a rollout or a node maintenance has done, for people and for programs."""
 
-import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from textwrap import fill
 from typing import ClassVar
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
+from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict, Tone
 
@@ -16,8 +15,6 @@ TONE_OF: dict[Severity, Tone] = {"info": "plain", "success": "ok", "warning": "w
 MAX_ITEMS, MAX_NAMES = 12, 40
 #: Columns of the text form.
 WIDTH = 100
-#: A command in a sentence, which could not be pasted if it were wrapped.
-_COMMAND = re.compile(r"(?<=[Rr]un )'.+?'(?=[ .,;]|$)|'nanny-ops [^']+'|(?<=: )nanny-ops hold remove '[^']+'")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -141,8 +138,8 @@ def as_text(sections: Sequence[ReportSection], address: str, width: int = WIDTH)
             head = f"{item.name} ({item.place})" if item.place else item.name
             if item.status:
                 head += f": {item.status}"
-            lines.append(_wrap(head, "- ", width))
-            lines += [_wrap(line, "  ", width) for line in (*item.lines, item.advice) if line]
+            lines.append(printed_command.wrap(head, width, "- "))
+            lines += [printed_command.wrap(line, width) for line in (*item.lines, item.advice) if line]
             if item.path and (item.advice or (item.tone == "warn" and not item.status)):
                 lines.append(f"  {address}{item.path}")
         blocks.append("\n".join(lines))
@@ -177,11 +174,3 @@ def merge(group: list[ReportItem]) -> ReportItem:
     advice = group[0].advice if all(item.advice == group[0].advice for item in group) else ""
     name = guests_and_hosts(len(group), sum(item.place == "host" for item in group))
     return replace(group[0], name=name, place="", lines=[names, *group[0].lines], advice=advice, path="")
-
-
-def _wrap(text: str, indent: str, width: int) -> str:
-    glued = _COMMAND.sub(lambda command: command[0].replace(" ", "\N{NO-BREAK SPACE}"), text)
-    wrapped = fill(
-        glued, width, initial_indent=indent, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
-    )
-    return wrapped.replace("\N{NO-BREAK SPACE}", " ")

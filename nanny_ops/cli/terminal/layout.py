@@ -6,6 +6,8 @@ from itertools import zip_longest
 
 from rich.cells import cell_len
 
+from nanny_ops.protocol.text import printed_command
+
 #: The column separator; a cell never contains two spaces in a row, so it is unambiguous.
 GAP = "  "
 #: Columns up to the first width are never folded: an age stays on one line. Wider ones are folded down to the second.
@@ -59,8 +61,9 @@ def fold(text: str, width: int) -> list[str]:
     if cell_len(text) <= width:
         return [text]
     found = [""]
-    for word in text.split():
-        pieces = [word] if cell_len(word) <= width else re.findall(r"[^,:;&]+[,:;&]*|[,:;&]+", word)
+    for word in printed_command.split(text):
+        stays_whole = cell_len(word) <= width or " " in word  # a broken command cannot be copied
+        pieces = [word] if stays_whole else re.findall(r"[^,:;&]+[,:;&]*|[,:;&]+", word)
         for at, piece in enumerate(pieces):
             longer = f"{found[-1]}{'' if at or not found[-1] else ' '}{piece}"
             if cell_len(longer) <= width or not found[-1]:

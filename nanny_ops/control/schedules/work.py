@@ -1,6 +1,5 @@
 """The work of a schedule: its rollout, its node maintenance, or the orders that its agents hold."""
 
-import shlex
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
@@ -32,6 +31,7 @@ from nanny_ops.protocol import verdict as verdicts
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 from nanny_ops.protocol.schedule import RunState, ScheduleRequest
+from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.clock import micros
 from nanny_ops.protocol.verdict import DOWN
 
@@ -198,7 +198,7 @@ def _way_out(tx: Tx, schedule: Schedule, now: datetime) -> str:
     chosen = schedule_terms.choose(tx, schedule, now, can_wait=True)
     if chosen.targets or any(item.why != "gone" for item in chosen.skipped):
         return ""
-    name = shlex.quote(schedule.name)
+    name = printed_command.quote(schedule.name)
     return f" Run 'nanny-ops schedule change {name}' with other targets, or remove the schedule."
 
 

@@ -1,11 +1,10 @@
 """Print the checks of a readiness report."""
 
-import textwrap
 from collections.abc import Sequence
 
 from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.readiness import Check, ReadinessReport
-from nanny_ops.protocol.text import units
+from nanny_ops.protocol.text import printed_command, units
 from nanny_ops.protocol.text.plural import counted
 
 WIDTH = 100
@@ -54,6 +53,4 @@ def _trial_lines(readiness: ReadinessReport) -> list[str]:
 
 def _indented(text: str) -> list[str]:
     """Wrap a text; paths and names stay whole, since users copy them."""
-    return [
-        f"  {line}" for line in textwrap.wrap(printable(text), WIDTH, break_long_words=False, break_on_hyphens=False)
-    ]
+    return printed_command.wrap(printable(text), WIDTH + 2).splitlines()

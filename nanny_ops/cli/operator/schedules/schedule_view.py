@@ -2,7 +2,6 @@
 
 import shlex
 import sys
-import textwrap
 from calendar import Calendar
 from collections import defaultdict
 from collections.abc import Sequence
@@ -17,6 +16,7 @@ from nanny_ops.cli.terminal.value_format import printable
 from nanny_ops.protocol.logic import plan_words, schedule_words
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.schedule import Schedule, ScheduleCalendar, ScheduleRun
+from nanny_ops.protocol.text import printed_command
 
 #: The mark of a day for each state of an entry; ``*`` for all others.
 MARKS = dict.fromkeys(("suppressed", "skipped", "paused"), "-") | dict.fromkeys(("missed", "blocked", "failed"), "!")
@@ -148,7 +148,7 @@ def _print_changes(schedule: Schedule) -> None:
 
 
 def _print_point(line: str) -> None:
-    print(textwrap.fill(printable(line), WIDTH, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False))
+    print(printed_command.wrap(printable(line), WIDTH, "- "))
 
 
 def _print_points(schedule: Schedule, lines: Sequence[str]) -> None:

@@ -1,6 +1,5 @@
 """Notifications that cannot deliver, heartbeats that fail, and schedules whose results reach nobody."""
 
-import shlex
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
@@ -12,6 +11,7 @@ from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.notifications.target import account_of
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.protocol.notification import HEARTBEAT
+from nanny_ops.protocol.text import printed_command
 
 PAGE = "/console/notifications"
 
@@ -44,7 +44,7 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
 
 
 def _undelivered(tx: Tx, target: Target, now: datetime) -> Problem:
-    name = shlex.quote(target.name)
+    name = printed_command.quote(target.name)
     verb = "retry" if notification_store.has_unsent(tx, target, now) else "test"
     return Problem(
         code="destination_fails",
@@ -68,4 +68,4 @@ def _options(tx: Tx, target: Target) -> str:
     words += ["--from", account.sender]
     if account.user:  # some providers take an API key as the user
         words += ["--user", account.user if "@" in account.user else "USER"]
-    return shlex.join(words)
+    return printed_command.join(words)

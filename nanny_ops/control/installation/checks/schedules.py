@@ -1,6 +1,5 @@
 """Schedules that have no run, and so no report that could tell of it."""
 
-import shlex
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from functools import partial
@@ -13,6 +12,7 @@ from nanny_ops.control.schedules import span as schedule_span
 from nanny_ops.control.schedules.store import schedule_run_store, schedule_store
 from nanny_ops.control.schedules.store.schedule_store import Schedule
 from nanny_ops.control.windows import occurrence
+from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.clock import EPOCH
 
 #: After this time, a pause without an end may have been forgotten.
@@ -27,7 +27,7 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
 
 def _of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> Iterator[Problem]:
     problem = partial(Problem, subject=schedule.id, path=f"/console/schedules/{schedule.id}", announce_after=SOON)
-    title, name = f"Schedule {schedule.name}", shlex.quote(schedule.name)
+    title, name = f"Schedule {schedule.name}", printed_command.quote(schedule.name)
     remove = f"If it is no longer needed, run 'nanny-ops schedule remove {name}'."
     if schedule.paused_until == INDEFINITELY:
         if now - (since := _paused_at(tx, schedule)) > LONG_PAUSE:
@@ -39,7 +39,7 @@ def _of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> Iterator[Problem]
         advice = "Its run has not begun. On the control plane, 'journalctl -u nanny-ops -n 100' has the cause."
         yield problem(code="schedule_overdue", tone="bad", title=f"{title} is overdue", advice=advice)
     occurrences = occurrence.load(tx, schedule.window_id)
-    window = shlex.quote(occurrences.window.name)
+    window = printed_command.quote(occurrences.window.name)
     if unread := next((calendar for calendar in occurrences.calendars if calendar.error), None):
         option = "--blackout-calendar" if unread.position else "--calendar"
         cause = f"It has no run after {unread.known_until:%Y-%m-%d}. The error is: {unread.error}"

@@ -57,7 +57,7 @@ def of(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, *, is_shown: bool = F
         way.snapshot,
         is_shown=is_shown,
         is_upgrade=patch_upgrade.is_upgrade(patch),
-        guest=status_update.guest_in_command(tx, patch),
+        guest=_named(tx, patch),
     )
     steps = [step, remedy]
     if verdict.is_restored or (verdict.search and verdict.search.rollbacks):
@@ -113,9 +113,14 @@ def _known_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict, own: Failure
         if own.order_id == patch.id and own.search.held:
             return "The suspect is held back already; see 'nanny-ops hold list'.", rest
     elif verdict.reason(Outcome.PARTIAL) and incomplete.lacks_only_repair(_report_of(tx, patch)):
-        named = naming.of_target(tx, patch.team_id, status_update.place(tx, patch), failure_history.name_of(tx, patch))
-        return story.repair_step(f"nanny-ops patch {named}"), verdict.without(Outcome.PARTIAL)
+        return story.repair_step(f"nanny-ops patch {_named(tx, patch)}"), verdict.without(Outcome.PARTIAL)
     return "", verdict
+
+
+def _named(tx: Tx, patch: StoredOrder) -> str:
+    if patch.vmid:
+        return status_update.guest_in_command(tx, patch)
+    return naming.of_target(tx, patch.team_id, status_update.place(tx, patch), failure_history.name_of(tx, patch))
 
 
 def _report_of(tx: Tx, patch: StoredOrder) -> PatchReport:
