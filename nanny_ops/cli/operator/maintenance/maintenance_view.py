@@ -118,7 +118,8 @@ def _blocked(node: MaintenanceNode, gate: str) -> bool:
 
 def _next(found: Maintenance) -> str:
     if "resume" in found.actions:
-        return f"'nanny-ops node patch resume {shortened(found.id)}' continues; 'abort' migrates the guests back."
+        resume, abort = (f"nanny-ops node patch {verb} {shortened(found.id)}" for verb in ("resume", "abort"))
+        return f"'{resume}' continues; '{abort}' migrates the guests back."
     return "'nanny-ops node patch NODE... --apply' runs it." if _is_plan(found) and found.state == "completed" else ""
 
 
