@@ -265,8 +265,7 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
         lines = []  # its reason has the remedy, and that of the outcome is about policies
     elif "agent_id" in detail and outcome not in GOOD and outcome in _OUTCOMES:
         remedy = (detail.get("release") and UPGRADE_REMEDIES.get(outcome)) or _OUTCOMES[outcome].remedy
-        vmid = record["object"].partition("/")[2]
-        lines = [remedy.replace("GUEST", vmid).replace("ORDER", order_id).replace("`", "'")]
+        lines = [remedy.replace("GUEST", _in_command(tx, record)).replace("ORDER", order_id).replace("`", "'")]
     if counts := {level: n for level, n in detail.get("verdict_counts", {}).items() if TONES[level] in {"bad", "warn"}}:
         happened += "".join(f"; {number:,} {level}" for level, number in counts.items() if level != "failed")
     return happened, lines
@@ -298,7 +297,7 @@ def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
 def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
     detail = record["detail"]
     wait = RepairWait(number=detail["number"], until=detail["until"], failure=detail["failure"])
-    lines = [*wait.failure, *wait.advice(record["object"].partition("/")[2])]
+    lines = [*wait.failure, *wait.advice(_in_command(tx, record))]
     subject = _subject(record, report_store.guest_of(tx, detail["operation_id"]))
     title = f"{subject}: upgrade to Debian {detail['release']} failed, and waits for a repair"
     return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record))
@@ -347,7 +346,9 @@ def _downgrade(record: Record) -> Text:
         result = "; not yet in effect"
     if not result and detail["outcome"] not in GOOD:
         result = f" ({_words(detail['outcome'])})"
-    return Text(f"{record['name']}: {done}{result}", [detail["reason"]], f"/console/downgrades/{record['id']}")
+    path = f"/console/downgrades/{record['id']}"
+    # As a headline the result is not shortened, which would drop its last command.
+    return Text(f"{record['name']}: {done}{result}", [detail["reason"]], path, headlines=1)
 
 
 def _undone(record: Record) -> Text:
@@ -379,7 +380,7 @@ def _regression(record: Record, zone: tzinfo | None) -> Text:
     if others:
         title = f"{first} and {counted(detail.count - 1, 'other')} {have} a regression"
         lines[0] = f"{first}: {lines[0]}"
-        lines.append(f"Also affected: {with_rest(others, detail.count - 1)}. 'nanny-ops guest show' has each story.")
+        lines.append(f"Also affected: {with_rest(others, detail.count - 1)}. 'nanny-ops status' has each story.")
     if detail.packages and (detail.level == "regression" or not others):  # suspicions need not share an update
         title += f", likely from {join_names([package.partition(' ')[0] for package in detail.packages])}"
     return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record), len(lines))
@@ -415,6 +416,12 @@ def _findings(detail: Mapping[str, Any], zone: tzinfo | None, *, is_open: bool) 
         return Text(f"Resolved: {title}", lines, "/console/findings?state=resolved")
     lines.append("If that is intended: nanny-ops finding mute NAME KIND")
     return Text(title, [wording.with_local_times(line, zone) for line in lines], "/console/findings")
+
+
+def _in_command(tx: Tx, record: Record) -> str:
+    """Return the word for the target of an order's event; another cluster may have its VMID too."""
+    order = order_store.find(tx, record["detail"].get("operation_id", ""))
+    return status_update.guest_in_command(tx, order) or str(record["object"]).partition("/")[2]
 
 
 def _subject(record: Record, guest: str) -> str:
