@@ -8,7 +8,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
-from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
+from nanny_ops.control.downgrades import choices, course, ending, names, steps, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
@@ -175,6 +175,8 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
         return [
             f"The search downgrades up to {counted(len(waiting), 'update')}, one at a time, until the symptom ends.",
             f"Each one that does not help is installed again. {_RESTARTS}",
+            f"If only a log or a crash shows the fault, a try waits up to {course.PATIENCE.seconds // 60} minutes.",
+            "Use the failing function meanwhile.",
             f"Nothing is rolled back, so all data stays. {ending.HELD}",
         ]
     if not waiting:

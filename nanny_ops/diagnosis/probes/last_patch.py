@@ -35,11 +35,14 @@ class PatchRegression:
     cause: str
     is_likely: bool
     later_changes: str
-    #: The command that takes the likely update back, or else searches; empty if the question is about something else.
+    #: The list of the control plane, which alone knows the options that a downgrade needs, and prints its command.
+    #: Empty for a foreign update, or if the question is about something else.
     command: str
-    #: For a foreign update: who has installed it, and the check that finds its way back, which is too long for a step.
+    #: Who has installed a foreign update.
     installer: str
+    #: The check by which the control plane learns of the symptom.
     check: str
+    is_foreign: bool
     is_package: bool
     is_image: bool
     named: bool
@@ -71,10 +74,7 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
         earlier = f" from {first.old_version}" if first.old_version else ""
         update = f"the update of {first.name}{earlier} to {first.version or 'another version'}"
         is_package, is_meant = bool(_PACKAGE.fullmatch(first.name)), _is_meant(survey, found, blame)
-        command = f"{_command(survey)} {first.name if blame.likely else '--search'}"
         is_image = names_one_image(first.name)
-        if is_image:  # no search tries it
-            command = f"{_command(survey)} {first.name} --allow-vendor"
         check = f"nanny-ops patch {survey.scope.vmid or 'NODE'} --dry-run"
         yield PatchRegression(
             unit=found.service,
@@ -86,9 +86,10 @@ def regressions(survey: Survey) -> Iterator[PatchRegression]:
             cause=blame_words.judgement(blame).rstrip("."),
             is_likely=bool(blame.likely),
             later_changes=_listed([one.name for one in found.later_changes]),
-            command=command if (is_package or is_image) and is_meant and not blame.is_foreign else "",
+            command=_command(survey) if (is_package or is_image) and is_meant and not blame.is_foreign else "",
             installer=blame_words.installer(blame).rstrip("."),
-            check=check if blame.first_foreign and is_meant else "",
+            check=check if is_meant else "",
+            is_foreign=blame.first_foreign is not None,
             is_package=is_package,
             is_image=is_image,
             named=_is_asked(survey, found),

@@ -178,7 +178,10 @@ def _show_end(client: Client, rollout: Rollout) -> None:
     print_lines(lines if rollout.state == "completed" else [rollout.reason, *lines], indent=2)
     key = shortened(rollout.id)
     if rollout.state == "halted":
-        print_lines([f"Go on: nanny-ops rollout {'|'.join(rollout.actions)} {key}"])
+        print_lines(
+            f"{'Or' if number else 'Go on'}: nanny-ops rollout {action} {key}"
+            for number, action in enumerate(rollout.actions)
+        )
     if rollout.needs_attention:
         print_lines(["Something needs attention."], err=True)
     print_lines([f"Report: nanny-ops report {key}"])

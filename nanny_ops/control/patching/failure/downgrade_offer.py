@@ -20,7 +20,7 @@ from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.diagnosis import foreign_words
-from nanny_ops.protocol import downgrade
+from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
 from nanny_ops.protocol.image_name import is_image, names_one_image
@@ -140,7 +140,8 @@ def of(
     scope = downgrade_search.scope([*suspected, *updates], _holds(tx, status, updates, seen_at), seen_at)
     left_out = {one.source: scope.left_out[one.source] for one in suspected if one.source in scope.left_out}
     known = [*recent, *(one.update for one in record.downgraded)]
-    unlisted = [name for name in names if is_plain_name(name) and not downgrade.named(known, [name])]
+    plain = [name for name in names if is_plain_name(name.removeprefix(updater.PREFIX))]
+    unlisted = [name for name in plain if not downgrade.named(known, [name])]
     left_out |= dict.fromkeys(unlisted, downgrade_search.NO_DOWNGRADE)
     if likely and is_image(likely[0]) and likely[0] in unlisted:  # the search would only try innocent packages
         return Offer()

@@ -1,6 +1,5 @@
 """What follows a patch that has broken its target, as sentences for the report, messages and the console."""
 
-import shlex
 from dataclasses import dataclass, replace
 
 from nanny_ops.control.db.database import Tx
@@ -20,6 +19,7 @@ from nanny_ops.control.support.name_list import MAX_NAMED
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import OVERWRITTEN, restored
 from nanny_ops.protocol.search import Proof
+from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import is_application
 from nanny_ops.protocol.verdict import CERTAINTY, DOWN, TargetVerdict
@@ -247,5 +247,5 @@ def _by_hand(tx: Tx, patch: StoredOrder, own: FailureHistory, others: int) -> li
         return ["Next: nothing more is done to it until you act."] if own.damage else []
     skipped = (word for name in rest.exclude for word in ("--exclude", name))
     flags = [_FLAGS[name] for name in rest.options]
-    command = shlex.join(["nanny-ops", "patch", status_update.guest_in_command(tx, patch), *skipped, *flags])
+    command = printed_command.join(["nanny-ops", "patch", status_update.guest_in_command(tx, patch), *skipped, *flags])
     return [f"Next: '{command}' installs the {counted(others, 'other update')}."]

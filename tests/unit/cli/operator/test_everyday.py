@@ -378,8 +378,8 @@ def test_a_rollout_answers_with_its_state_its_failures_and_the_next_command(sim:
         said("start May --careful --name shop")
         == "ID is waiting: 1 pending.\nFollow it: nanny-ops rollout show ID --watch\n"
     )
-    *_, state, cause, command, _ = said("show May --watch").splitlines()
-    assert (state, command) == ("May is halted: 1 failed.", "Go on: nanny-ops rollout retry|resume|skip-ring|abort ID")
+    state, cause, command, *_ = said("show May --watch").splitlines()[-7:]
+    assert (state, command) == ("May is halted: 1 failed.", "Go on: nanny-ops rollout retry ID")
     assert "Suspect: shop 2.0" in cause
     assert said("abort May") == "ID is aborted: 1 failed.\n  Aborted by op@example.com.\n"
     assert said("start June --careful --name wiki --watch").splitlines() == [

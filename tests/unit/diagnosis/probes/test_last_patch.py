@@ -57,7 +57,7 @@ def test_the_update_of_another_symptom_is_no_cause_of_a_failed_service() -> None
     )
     assert played.causes
     assert RULE not in played.causes
-    assert not [step for lead in played.diagnosis.leads for step in lead.plan if "libshop'" in step.text]
+    assert not [step for lead in played.diagnosis.leads for step in lead.plan if "prints the command" in step.text]
 
 
 def test_a_symptom_with_another_cause_names_no_update() -> None:
