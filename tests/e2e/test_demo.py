@@ -309,7 +309,8 @@ def test_without_root_the_demo_tells_the_same_story_and_takes_the_commands_of_th
     (diagnosis,) = (shown for line, shown in readme.items() if line.startswith("investigate"))
     assert "demo-indexer (PID 4242) is spinning" in diagnosis
     assert "Leads" not in diagnosis, diagnosis
-    assert "regression" not in terminal.output("status")  # none is open, and no check was incomplete
+    status = terminal.output("status")
+    assert "regression" not in status, status  # none is open, and no check was incomplete
     assert "demo-fonts" in terminal.output("patch log web1")
     assert "rolled back" in terminal.output("snapshot rollback web1 --yes")
     assert "pve-manager" in terminal.output("patch pve1 --dry-run")
