@@ -46,9 +46,10 @@ def test_check_mode_only_plans_and_a_second_downgrade_changes_nothing(ansible: A
             task("patched", "order", **by_id, mode="apply"),
             task("listed", "downgrade", **by_name),
             task("typo", "downgrade", **by_id, packages=["ngnix"]) | {"ignore_errors": True},
+            task("old", "downgrade", **by_id, packages=["acl=1"]) | {"ignore_errors": True},
             task("planned", "downgrade", check=True, **by_name, packages=["acl"]),
             task("downgraded", "downgrade", **by_name, packages=["acl"]),
-            task("again", "downgrade", **by_name, packages=["acl"]),
+            task("again", "downgrade", **by_name, packages=["acl=2"]),
             task("searched", "downgrade", **by_id, search=True, probes=[{"kind": "tcp", "port": 80}]),
             task("no symptom", "downgrade", **by_id, search=True),
         ]
@@ -56,5 +57,6 @@ def test_check_mode_only_plans_and_a_second_downgrade_changes_nothing(ansible: A
     assert run.changes() == ["patched", "planned", "downgraded", "searched"], run.said[-3000:]
     assert [update["source"] for update in run["listed"].result["updates"]] == ["nginx", "openssl", "acl"]
     assert "Did you mean nginx?" in run["typo"].result["msg"]
+    assert "write acl=2" in run["old"].result["msg"]
     assert not run["no symptom"].result.get("failed")
     assert downgrader.node.has == {"acl": 1, "nginx": 2, "openssl": 1}
