@@ -154,7 +154,7 @@ def test_the_button_downgrades_for_an_operator_only(node: Node, console: TestCli
     page = f"{guest}/downgrade"
     assert page in console.get(guest).text
     assert re.search(r"\?search=true.*\?packages=openssl", console.get(page).text, re.DOTALL)
-    assert "<td>1 → 2</td>" in console.get(page).text
+    assert ">1 → 2</td>" in console.get(page).text
     assert "removes a security fix" in console.get(f"{page}?packages=openssl&allow_vendor=False").text
     assert submit(sign_in_as(node.http, "viewer"), page, page, packages="openssl").status_code == 403
     assert sign_in_as(node.http, "operator", "other").get(page).status_code == 404
