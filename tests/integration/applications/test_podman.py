@@ -109,7 +109,7 @@ def test_a_good_image_comes_in_and_one_that_dies_after_its_start_is_rolled_back(
 ) -> None:
     good = guest.registry.push(f"{name}:latest", SERVES.format("two"))
     result = patch(node)
-    assert result.outcome == "succeeded", result.reason
+    assert result.outcome == "ok", result.reason
     assert guest.sh(f"curl -s 127.0.0.1:{port}") == "two"
 
     guest.registry.push(f"{name}:latest", f"({SERVES.format('three')}) & sleep 8; echo '{ERROR}' >&2; exit 1")
@@ -119,4 +119,4 @@ def test_a_good_image_comes_in_and_one_that_dies_after_its_start_is_rolled_back(
     assert guest.sh(f"curl -s 127.0.0.1:{port}") == "two"
     told = report(result)
     assert (told.evidence[0].subject, told.evidence[0].line) == (unit, ERROR)
-    assert f"app:{name}" in [one.name for one in told.suspects]
+    assert [one.name for one in told.suspects] == [f"app:{name}"]
