@@ -7,6 +7,7 @@ from nanny_ops.diagnosis import profile
 from nanny_ops.machine.packages import note
 from nanny_ops.machine.procedure.downgrade import record
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
+from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
 from nanny_ops.protocol.downgrade import MAX_PACKAGES, UNSUPPORTED, WHY_NOT_SAVED, RecentUpdate
@@ -47,14 +48,22 @@ def of_run(context: JobContext, stdout: bytes) -> list[Entry]:
     facts, system = context.journal.facts, _system(notes)
     # The script counts its 14 days from before the installation too.
     began = facts.began or clock.stamp(context.now())
-    entries = []
+    entries, services = [], _ran_before(context)
     for source, members in by_source.items():
         members.sort(key=lambda one: not one.package.is_upgrade)  # the first one gives the update its versions
         packages = [one.package for one in members[:MAX_PACKAGES]]
         update = RecentUpdate(source=source, packages=packages, patch_id=context.job.job_id, installed_at=began)
         checksums = {one.package.name: one.sha256 for one in members}
-        entries.append(Entry(update=update, checksums=checksums, system=system, services=facts.boot_services))
+        entries.append(Entry(update=update, checksums=checksums, system=system, services=services))
     return entries
+
+
+def _ran_before(context: JobContext) -> list[str]:
+    """Return the enabled services that ran before the patch; its profile lists only those of systemd."""
+    baseline = health_baseline.of_job(context)
+    units = baseline.before.units.values() if baseline else ()
+    scripts = [unit.name for unit in units if unit.has_script and unit.at_boot and unit.sub == "running"]
+    return [*context.journal.facts.boot_services, *scripts]
 
 
 def remember(context: JobContext, stdout: bytes) -> None:
