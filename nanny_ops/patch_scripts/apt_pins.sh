@@ -15,7 +15,7 @@ write_pins() { # name and version on each line of stdin
         NR == 1 {
             print "Explanation: nanny-ops keeps these versions out after a failed or undone update, here or on another machine."
             print "Explanation: Older updates of those packages stay out too. Newer versions are installed as usual."
-            print "Explanation: \"nanny-ops hold list\" says why. A pin goes with the first patch after its hold has ended."
+            print "Explanation: Its list of holds says why. A pin goes with the first patch after its hold has ended."
             print "Explanation: Patches overwrite this file. If you no longer use nanny-ops, you may delete it."
         }
         { printf "Package: %s\nPin: version %s\nPin-Priority: -1\n\n", $1, $2 }')"

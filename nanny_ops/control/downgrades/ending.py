@@ -45,7 +45,7 @@ def unseen(machine: Machine, progress: Progress) -> str:
     """Return the result for a target on which checks have seen no fault for which an update is suspected."""
     if not progress.downgraded:
         return "None of these updates is installed."
-    again = downgrade_offer.reinstall_command(machine.named, progress.downgraded)
+    again = downgrade_offer.reinstall_command(machine.named, progress.downgraded, is_excluded=machine.is_excluded)
     return f"No check can tell whether that has helped, so test it yourself. To undo the downgrade, run '{again}'."
 
 
@@ -75,7 +75,7 @@ def stays(machine: Machine, progress: Progress) -> str:
     """Return the result of a downgrade by name that has not ended all symptoms."""
     lines = ["One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."]
     if progress.on_trial:
-        lines.append(downgrade_story.reinstall_step(machine.named, progress.on_trial))
+        lines.append(downgrade_story.reinstall_step(machine.named, progress.on_trial, is_excluded=machine.is_excluded))
     if machine.updates:
         lines.append(f"'{downgrade_offer.command(machine.named)}' lists the other updates.")
     return " ".join(lines)

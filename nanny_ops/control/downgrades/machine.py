@@ -10,7 +10,7 @@ from nanny_ops.control.guests import naming
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.target import Target
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import recent_updates
+from nanny_ops.control.patching.failure import downgrade_offer, recent_updates
 from nanny_ops.protocol.downgrade import RecentUpdate
 
 
@@ -25,6 +25,7 @@ class Machine:
     #: Its name for people, and the word for it in a command.
     name: str
     named: str
+    is_excluded: bool
     updates: list[RecentUpdate]
     downgraded: list[RecentUpdate]
 
@@ -43,6 +44,7 @@ class Machine:
             status=status,
             name=target.guest.name if target.guest else str(target.vmid or agent.hostname),
             named=naming.of_target(tx, agent.team_id, place, agent.hostname),
+            is_excluded=downgrade_offer.has_exclusion(tx, status),
             updates=recent_updates.of(tx, status),
             downgraded=[one.update for one in recent_updates.record_of(status).downgraded],
         )

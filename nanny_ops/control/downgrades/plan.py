@@ -209,7 +209,7 @@ def _offer(tx: Tx, machine: Machine) -> downgrade_offer.Offer:
 def _next_steps(machine: Machine, listed: DowngradePlan) -> list[str]:
     notes = []
     for update in machine.downgraded:
-        again = downgrade_offer.reinstall_command(machine.named, [update])
+        again = downgrade_offer.reinstall_command(machine.named, [update], is_excluded=machine.is_excluded)
         notes.append(f"{update.source} is downgraded; '{again}' installs its update again.")
     if refusal := patch_downgrade.refusal_by(machine.agent):
         return [*notes, refusal]

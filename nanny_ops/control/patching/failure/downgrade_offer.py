@@ -64,13 +64,14 @@ def command(named: str, *words: str) -> str:
     return shlex.join(["nanny-ops", "patch", "downgrade", named, *words])
 
 
-def reinstall_command(named: str, updates: Sequence[RecentUpdate]) -> str:
+def reinstall_command(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
     """Return the command that installs downgraded updates again; only with an image does it install others too."""
     packages = [one for update in updates for one in update.packages]
     names = ",".join(one.name for one in packages if one.is_upgrade and is_plain_name(one.name))
     removal = [] if all(one.is_upgrade for one in packages) else ["--dist-upgrade"]
     choice = ["--images"] if any(is_image(one.name) for one in packages) else ["--only", names]
-    return shlex.join(["nanny-ops", "patch", named, *removal, *choice, "--include-held", names])
+    exclusion = ["--ignore-exclusion"] if is_excluded else []
+    return shlex.join(["nanny-ops", "patch", named, *removal, *choice, "--include-held", names, *exclusion])
 
 
 def is_plain_name(name: str) -> bool:
@@ -134,7 +135,7 @@ def of(
     if status is None or not updates or not _is_allowed(tx, status):
         return Offer()
     seen_at, key = status.tried_at or EPOCH, target_key.parse(status.target)
-    target = _Target(named=named, is_host=key.is_host, is_excluded=_is_excluded(tx, status, seen_at), seen_at=seen_at)
+    target = _Target(named=named, is_host=key.is_host, is_excluded=has_exclusion(tx, status), seen_at=seen_at)
     names = [*likely, *suspects]
     suspected = list({one.source: one for name in names for one in updates if one.has(name)}.values())
     scope = downgrade_search.scope([*suspected, *updates], _holds(tx, status, updates, seen_at), seen_at)
@@ -200,7 +201,11 @@ def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
     return Offer(f"The previous version of {update.source} is not saved, so it cannot be downgraded.")
 
 
-def _is_excluded(tx: Tx, status: Upkeep, now: datetime) -> bool:
+def has_exclusion(tx: Tx, status: Upkeep | None) -> bool:
+    """Return whether a command that changes a target needs ``--ignore-exclusion``, as of its last check."""
+    if status is None:
+        return False
+    now = status.tried_at or EPOCH
     team_id, place = status.team_id, (status.scope, target_key.parse(status.target).vmid)
     guests = tx.found(("maybe excluded", team_id), lambda: selection_store.maybe_excluded(tx, [team_id], TAG))
     return any((one.scope, str(one.vmid)) == place and left_alone.exclusion_of(one, now) for one in guests)

@@ -35,7 +35,7 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
         state = f"Whether the downgrade of {_sources(done)} has ended the fault is not known yet."
         start = "Use the function that failed once, then run" if symptom.signal in COUNTED else "To check that, run"
         return Offer(f"{start} 'nanny-ops patch {named} --dry-run'.", state=state)
-    return _in_vain(f"The downgrade of {_sources(done)} has not ended the fault.", done, named, further)
+    return _in_vain(tx, status, f"The downgrade of {_sources(done)} has not ended the fault.", done, named, further)
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
@@ -48,14 +48,15 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
     state = f"No check has shown it working since the downgrade of {_sources(done)}."
     if any(one.waits_for for one in done):  # no check has followed the restart
         return Offer(f"To check it, run 'nanny-ops patch {named} --dry-run'.", state=state)
-    found = _in_vain(state, done, named, further)
+    found = _in_vain(tx, status, state, done, named, further)
     # With no downgrade left to try, the repair and the rollback must stay in sight.
     return found if further.command else Offer(f"{state} {found.text}")
 
 
-def reinstall_step(named: str, updates: Sequence[RecentUpdate]) -> str:
+def reinstall_step(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
     """Return the offer to undo a downgrade that has not helped, with the security fixes that are missing."""
-    step = f"To install the update again and end its hold, run '{downgrade_offer.reinstall_command(named, updates)}'."
+    command = downgrade_offer.reinstall_command(named, updates, is_excluded=is_excluded)
+    step = f"To install the update again and end its hold, run '{command}'."
     if fixes := [one.source for one in updates if any(package.security for package in one.packages)]:
         return f"A security fix of {join_names(fixes)} is missing now. {step}"
     if any(package.security is None for one in updates for package in one.packages):
@@ -63,9 +64,11 @@ def reinstall_step(named: str, updates: Sequence[RecentUpdate]) -> str:
     return step
 
 
-def _in_vain(state: str, done: Sequence[Downgraded], named: str, further: Offer) -> Offer:
-    text = f"{reinstall_step(named, [one.update for one in done])} {further.text}"
-    return Offer(text.strip(), further.command, state)
+def _in_vain(
+    tx: Tx, status: Upkeep | None, state: str, done: Sequence[Downgraded], named: str, further: Offer
+) -> Offer:
+    step = reinstall_step(named, [one.update for one in done], is_excluded=downgrade_offer.has_exclusion(tx, status))
+    return Offer(f"{step} {further.text}".strip(), further.command, state)
 
 
 def _not_in_effect(done: Sequence[Downgraded], services: Sequence[StaleService], place: Place, named: str) -> Offer:

@@ -259,6 +259,11 @@ def not_helped(admin: Admin) -> None:
     admin.node.downgrade("openssl")
 
 
+def excluded_since(admin: Admin) -> None:
+    not_helped(admin)
+    typed("guest exclude web1 --reason broken")
+
+
 def unseen(admin: Admin) -> None:
     admin.node.signal = ""
     admin.node.monday()
@@ -294,6 +299,7 @@ CASES = [
     (unknown, "unknown", STORY, r"patch \d+$", "", "works"),
     (not_helped, "regressed", DOWNGRADE, "--include-held", "", "regressed"),
     (not_helped, "regressed", STORY, "--include-held", "", "regressed"),
+    (excluded_since, "regressed", STORY, "--include-held", "", "regressed"),
     (unseen, "works", DOWNGRADE, "--include-held", "", "works"),
 ]
 

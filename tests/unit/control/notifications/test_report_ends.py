@@ -96,7 +96,8 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
         ({"intake": [Intake(kind="mail")], "names_suspects": False}, ATTENTION, "no try that is likely to fail"),
         ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "The next run goes on"),
         ({"kind": LosesByItself}, ATTENTION, "its updates are not the cause"),
-        ({"kind": BreaksAtBoot, "guilty": ""}, ATTENTION, "the harm shows only at a reboot"),
+        ({"kind": BreaksAtBoot, "guilty": ""}, HELD, "Nothing to do."),
+        ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the harm shows only at a reboot"),
     ],
 )
 def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(

@@ -36,7 +36,7 @@ def test_a_left_release_is_reported_with_its_command_and_stays_planned(sim: Simu
 def test_the_command_that_undoes_its_downgrade_may_remove_the_old_package() -> None:
     steps = [("media", "1", "2"), ("codec7", "7", ""), ("codec8", "", "8")]
     packages = [ReplacedPackage(name=name, old_version=old, version=new) for name, old, new in steps]
-    command = reinstall_command("101", [RecentUpdate(source="media", packages=packages)])
+    command = reinstall_command("101", [RecentUpdate(source="media", packages=packages)], is_excluded=False)
     assert command == "nanny-ops patch 101 --dist-upgrade --only media --include-held media"
 
 
