@@ -1,0 +1,37 @@
+"""The manual shows a command after ``$``, and below it the output. A line ``...`` stands for any lines.
+
+With NANNY_GOLDEN=write, an output that differs is written into its page, in full.
+"""
+
+import os
+import re
+
+from tests.support.tree import ROOT
+
+_UUID = re.compile(r"(?<=-)[0-9a-f]{8}((-[0-9a-f]{4}){3}-[0-9a-f]{12})?\b")
+
+
+def commands(page: str) -> list[str]:
+    """Return the commands of a page that are shown with their output."""
+    return re.findall(r"(?m)^\$ (.*)", (ROOT / "docs" / page).read_text())
+
+
+def is_excerpt(shown: str, printed: str) -> bool:
+    """Return whether the texts are equal, except for the lines that ``...`` leaves out."""
+    parts = [r"(?:.*\n)*" if line == "..." else re.escape(f"{line}\n") for line in shown.splitlines()]
+    return re.fullmatch("".join(parts), printed) is not None
+
+
+def check(page: str, line: str, printed: str) -> None:
+    """Assert that a page shows what a command has printed, with ``ID`` for the random part of an id."""
+    path = ROOT / "docs" / page
+    text = path.read_text()
+    printed = "".join(f"{row.rstrip()}\n" for row in _UUID.sub("ID", printed).splitlines())
+    found = re.search(rf"(?ms)^\$ {re.escape(line)}\n(.*?)^(?=\$ |```)", text)
+    assert found, f"{page} does not show '{line}'"
+    if is_excerpt(found[1], printed):
+        return
+    if os.environ.get("NANNY_GOLDEN") == "write":
+        path.write_text(text[: found.start(1)] + printed + text[found.end(1) :])
+        return
+    raise AssertionError(f"{page}: run this test with NANNY_GOLDEN=write, since '{line}' prints:\n{printed}")
