@@ -5,10 +5,25 @@ With NANNY_GOLDEN=write, an output that differs is written into its page, in ful
 
 import os
 import re
+from collections.abc import Callable
+from datetime import datetime
+from unittest.mock import Mock
 
+import pytest
+
+from nanny_ops.cli.terminal import table
+from nanny_ops.protocol.text import clock
 from tests.support.tree import ROOT
 
 _UUID = re.compile(r"(?<=-)[0-9a-f]{8}((-[0-9a-f]{4}){3}-[0-9a-f]{12})?\b")
+
+
+def use_terminal(monkeypatch: pytest.MonkeyPatch, now: Callable[[], datetime]) -> None:
+    """Let commands print tables as on a terminal, with ages by the test's clock."""
+    monkeypatch.setattr(table, "is_window", lambda: True)
+    monkeypatch.setattr(clock, "datetime", Mock(wraps=datetime, now=lambda _zone: now()))
+    monkeypatch.setenv("COLUMNS", "120")
+    monkeypatch.setenv("NO_COLOR", "1")
 
 
 def commands(page: str) -> list[str]:

@@ -6,6 +6,7 @@ import shlex
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -24,6 +25,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.errors import Conflict, Forbidden, SettingsError, ValidationFailed
 from tests.fakes import advisory_feeds as feeds
+from tests.support import transcripts
 from tests.support.operator_client import PASSWORD, submit
 from tests.support.tree import ROOT
 from tests.unit.control.advisories.site import TEAM, package, put_packages
@@ -84,7 +86,9 @@ def run(fleet: TestClient, mirror: str, tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_the_commands_of_the_manual(run: Run, fleet: TestClient) -> None:
-    lines = re.findall(r"^nanny-ops cve (?!report)([^#\n]*)", (ROOT / "docs" / "cves.md").read_text(), re.MULTILINE)
+    lines = re.findall(
+        r"^(?:\$ )?nanny-ops cve (?!report)([^#\n]*)", (ROOT / "docs" / "cves.md").read_text(), re.MULTILINE
+    )
     printed = {}
     for line in lines:
         result = run(line)
@@ -97,6 +101,12 @@ def test_the_commands_of_the_manual(run: Run, fleet: TestClient) -> None:
     assert OTHER in printed["list --guest web1 --all"]
     assert "No SSH from outside" in printed["accepted"]
     assert [row["cve"] for row in json.loads(run("list --json").stdout)] == [HOLE]
+
+
+def test_the_manual_shows_the_list(run: Run, now: datetime, monkeypatch: pytest.MonkeyPatch) -> None:
+    run("enable")
+    transcripts.use_terminal(monkeypatch, lambda: now)
+    transcripts.check("cves.md", "nanny-ops cve list", run("list").output)
 
 
 def test_a_guest_that_was_exposed_is_shown_as_fixed(run: Run, console: TestClient, fleet: TestClient) -> None:

@@ -21,6 +21,7 @@ from nanny_ops.control.accounts import users
 from nanny_ops.protocol.application import OutsideData
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import SimulatedFleet
+from tests.support import transcripts
 from tests.support.operator_client import PASSWORD, sign_in_as, submit
 from tests.support.tree import ROOT
 from tests.unit.control.applications.distribution import Distribution
@@ -71,7 +72,7 @@ def words(line: str) -> str:
     return " ".join(run(line).split())
 
 
-def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fleet: TestClient) -> None:
+def test_the_commands_of_the_manual_update_schedule_and_hold(site: Site, fleet: TestClient) -> None:
     check(site)
     admin, database = {"email": "root@example.com", "password": PASSWORD}, site.sim.database
     database.write_now(lambda tx: users.add(tx, admin["email"], "admin", users.hash_password(PASSWORD), site.sim.now))
@@ -79,14 +80,21 @@ def test_the_commands_of_the_manual_list_update_schedule_and_hold(site: Site, fl
     blocks = re.findall(r"```sh\n(nanny-ops .*?)```", (ROOT / "docs/applications.md").read_text(), re.DOTALL)
     outputs = [run(line) for block in blocks for line in block.splitlines()]
     assert fleet.app.state.control.settings.image_checks == "on"
-    assert re.search(rf"110 shop +shop +web +{APP} +pending", outputs[2])
-    assert f"New images: {APP}" in outputs[3]
+    assert f"New images: {APP}" in outputs[1]
     assert site.runs == {"shop": TWO}
     (added,) = fleet.get("/api/schedules").json()["items"]
     assert (added["policy"]["update_images"], added["min_age_hours"]) == (True, 72)
     assert site.record(site.sim.jobs[-1]).accept_outside_data == ["media"]
     run("nanny-ops schedule change apps --no-images")
     assert not fleet.get("/api/schedules").json()["items"][0]["policy"]["update_images"]
+
+
+def test_the_manual_shows_the_pending_image(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    check(site)
+    (line,) = transcripts.commands("applications.md")
+    assert re.search(rf"110 shop +shop +web +{APP} +pending", run(line))
+    transcripts.use_terminal(monkeypatch, lambda: site.sim.now)
+    transcripts.check("applications.md", line, run(line))
 
 
 def test_image_list_prints_each_warning_as_one_line(site: Site) -> None:

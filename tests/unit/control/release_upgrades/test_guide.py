@@ -63,6 +63,8 @@ def typed(fleet: TestClient, now: datetime, monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
+    typed("nanny-ops release-upgrade check web1")
+    readiness = typed("nanny-ops release-upgrade show web1").output
     printed = {}
     for line in re.findall(r"^nanny-ops (?:release-upgrade|snapshot) .*$", PAGE, re.MULTILINE):
         if " run " in line:  # each upgrade begins with Debian 12
@@ -76,7 +78,7 @@ def test_each_command_of_the_page_works(fleet: TestClient, typed: Type) -> None:
     assert "Not checked: db1: It is not running." in printed["release-upgrade check"]
     assert "It lacks <b>nesting</b>." in printed["release-upgrade list --state blocked"]
     for text in ("Blocker: nesting", "Run 'pct set'.", "php8.2-fpm", "release-upgrade run 100 --override nesting"):
-        assert text in printed["release-upgrade show web1"]
+        assert text in readiness
     assert "something to do: postgresql" in printed["release-upgrade run web1"]
     waiting = " ".join(printed["release-upgrade run web1 --wait-for-repair 4h"].split())
     for text in ("it waits 4h for your repair", FAILURE, "'nanny-ops release-upgrade continue 100'"):

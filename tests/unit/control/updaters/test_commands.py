@@ -21,6 +21,7 @@ from nanny_ops.protocol.patch import PackageChange, ResultMetadata
 from nanny_ops.protocol.updater import Updater
 from tests.fakes import simulated_fleet
 from tests.fakes.simulated_fleet import Job, SimulatedFleet
+from tests.support import transcripts
 from tests.support.operator_client import sign_in_as
 from tests.support.tree import ROOT
 from tests.unit.control.applications.test_commands import app, check, roll_out, run, words
@@ -49,10 +50,18 @@ def site(fleet: TestClient, order_command: object, now: datetime, monkeypatch: p
     return made
 
 
-def test_the_commands_of_the_manual_list_update_schedule_and_hold_an_application(site: Site, fleet: TestClient) -> None:
+def test_the_commands_of_the_manual_list_update_schedule_and_hold_an_application(
+    site: Site, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
     check(site)
     lines = re.findall(r"^nanny-ops .*", (ROOT / "docs/updaters.md").read_text(), re.MULTILINE)
-    listed, patched, *_ = [words(line) for line in lines]
+    transcripts.use_terminal(monkeypatch, lambda: site.sim.now)
+    shown = {line: run(line) for line in transcripts.commands("updaters.md")}
+    for line, output in shown.items():
+        transcripts.check("updaters.md", line, output)
+    for line in lines:
+        run(line)
+    listed, patched = shown.values()
     assert "notes 1.0 (1.1 is out)" in listed
     assert "Updated: notes 1.0 to 1.1" in patched
     (added,) = fleet.get("/api/schedules").json()["items"]
