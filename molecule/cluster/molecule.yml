@@ -24,11 +24,11 @@ provisioner:
         testbed_control_plane: false
         testbed_proxmox: "9.2"
         site_ca_file: "{{ molecule_ephemeral_directory }}/ca.pem"
-        plane_version: 9.0.0
-        control_plane_wheelhouse: "{{ molecule_ephemeral_directory }}/wheelhouse/nanny-ops-{{ plane_version }}.tar"
+        # The environment of a user who has the installed collection, and no clone.
+        outside:
+          ANSIBLE_COLLECTIONS_PATH: "{{ molecule_ephemeral_directory }}/installed"
+          ANSIBLE_CONFIG: "{{ molecule_ephemeral_directory }}/empty.cfg"
         control_plane_admin_email: admin@example.com
-        agent_versions: ["{{ plane_version }}"]
-        agent_package: "{{ agent_debs[plane_version] }}"
         agent_policy: {own_scripts: []}
         agent_settings: {metrics_interval: 10, proxmox_interval: 30}
         site_holds: [{package: not-installed, reason: a test, scope: guest, guest: "101"}]

@@ -110,7 +110,10 @@
     - name: Run the playbook again
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/converge.yml"
+        play_book: "{{ molecule_scenario_directory }}/../../playbooks/site.yml"
+        play_vars:
+          control_plane_wheelhouse: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/nanny-ops-*.tar') }}"
+          agent_package: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/*.deb') }}"
 
     - name: Expect the drift and nothing else
       ansible.builtin.assert:
@@ -137,6 +140,19 @@
       delegate_to: localhost
       run_once: true
       changed_when: false # a test file
+
+    - name: Preview nanny.ops.night with the CA that nanny.ops.site has written
+      ansible.builtin.command:
+        argv: [ansible-playbook, nanny.ops.night, --check]
+        chdir: "{{ molecule_ephemeral_directory }}"
+      environment: >-
+        {{ outside
+           | combine(dict(NANNY_URL=operator.url, NANNY_TOKEN=operator.token, NANNY_CA_FILE=operator.ca_file)) }}
+      delegate_to: localhost
+      run_once: true # noqa: run-once[task] - one plan has all guests
+      register: preview
+      changed_when: false # read-only
+      failed_when: "preview.rc != 0 or 'protection: snapshot' not in preview.stdout"
 
     - name: Dry-run a patch of one package in each container
       ansible.builtin.include_tasks:
@@ -310,10 +326,13 @@
         wanted: "{{ told['items'] | default([]) | map(attribute='status') | list == ['online', 'online', 'online'] }}"
       run_once: true # noqa: run-once[task] - one answer is enough
 
-    - name: Run site.yml again
+    - name: Run the clone's site.yml, with the paths of the packages
       ansible.builtin.include_tasks: ../shared/tasks/play.yml
       vars:
-        play_book: "{{ molecule_scenario_directory }}/converge.yml"
+        play_book: "{{ molecule_scenario_directory }}/../../playbooks/site.yml"
+        play_vars:
+          control_plane_wheelhouse: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/nanny-ops-*.tar') }}"
+          agent_package: "{{ lookup('fileglob', molecule_ephemeral_directory ~ '/dist/*.deb') }}"
 
     - name: Expect no change
       ansible.builtin.assert:

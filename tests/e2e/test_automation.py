@@ -23,6 +23,7 @@ from nanny_ops.lab.fleet import LabPlan
 from nanny_ops.lab.guests.simulated import Package
 from nanny_ops.lab.lab import Lab
 from tests.fakes.receiver import Mailbox, serve_mail
+from tests.support.installed_collection import install_collection
 from tests.support.programs import need_program
 from tests.support.tree import ROOT
 
@@ -50,10 +51,10 @@ class Site:
     def token(self, *scopes: str) -> str:
         return self.stage.post("/api/tokens", {"name": "-".join(scopes), "scopes": scopes})["token"]
 
-    def offer(self, version: str) -> None:
+    def offer(self, version: str, *, security: bool = False) -> None:
         guest = self.lab.power.simulated(WEB)
         others = [package for package in guest.packages() if package.name != GUILTY]
-        guest.write_packages([*others, Package(GUILTY, "1.0-1", version)])
+        guest.write_packages([*others, Package(GUILTY, "1.0-1", version, security)])
         self.stage.check_for_updates({"kinds": ["lxc", "qemu"]})
 
     def pending(self, vmid: int) -> list[str]:
@@ -120,7 +121,7 @@ def api(site: Site, *, rolls_back: bool) -> tuple[int, str]:
 
 
 def playbook(site: Site, *, rolls_back: bool) -> tuple[int, str]:
-    plays = yaml.safe_load(block("## A playbook"))
+    plays = yaml.safe_load(block("a task of your own"))
     if not rolls_back:
         plays[0]["tasks"][0]["nanny.ops.rollout"]["rollback"] = "never"
     (site.home / "night.yml").write_text(json.dumps(plays))
@@ -166,3 +167,26 @@ def test_an_example_undoes_a_blank_page_and_fails_if_it_may_not(
     assert "web1" in printed
     assert site.stage.items("/api/rollouts")[0]["finished_at"]
     assert tile(site)["To repair"] == 1
+
+
+def test_the_installed_night_undoes_a_blank_page_and_fails_if_a_security_fix_is_held(site: Site) -> None:
+    install_collection(site.home)
+    commands = re.findall(r"(?m)^\$ (.*)", PAGE.partition("## A playbook")[2])
+    preview, night = (f". ~/.nanny-env && LC_ALL=C.UTF-8 {PROGRAMS}/{command}" for command in commands)
+    site.offer("1.2-1")
+    code, printed = site.run(preview)
+    assert code == 0, printed
+    assert site.stage.items("/api/rollouts") == []
+
+    code, printed = site.run(night)
+    assert code == 0, printed
+    assert "1.2-1 held back" in printed
+    assert site.page() == CONTENT
+    assert site.pending(WEB) == [GUILTY]
+    assert site.pending(DB) == []
+
+    site.offer("1.3-1", security=True)
+    code, printed = site.run(night)
+    assert code == 2, printed
+    assert "web1" in printed
+    assert site.page() == CONTENT

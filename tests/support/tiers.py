@@ -40,6 +40,9 @@ PROMISES = {
         "tests/integration/collection/test_released_collections.py"
         "::test_a_collection_patches_and_names_the_reason_of_a_failure[today]"
     ),
+    "the installed collection has its playbooks": (
+        "tests/integration/collection/test_build.py::test_the_playbooks_run_by_their_names"
+    ),
     "the join line joins a node": (
         "tests/machines/test_getting_started.py"
         "::test_the_three_commands_lead_to_a_night_and_the_printed_line_joins_a_node[bookworm]"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops import __version__
 from tests.support.tree import ROOT
 
 ROLES = {
@@ -32,6 +33,8 @@ ROLES = {
 """,
     "agent/tasks/main": """
 - ansible.builtin.ping:
+- ansible.builtin.assert:
+    that: agent_package is file
 - ansible.builtin.fail:
     msg: the package is broken
   when: broken | default(true)
@@ -71,6 +74,8 @@ def test_site_playbook_revokes_its_temporary_token(
 ) -> None:
     home, told = collections.parent, collections.parent / "told"
     (home / "site.json").write_text(json.dumps({"all": {"children": groups, "vars": {"told": str(told)}}}))
+    for name in (f"nanny-ops-{__version__}.tar", f"nanny-agent_{__version__}_amd64.deb", "nanny-agent_0.1.0_amd64.deb"):
+        (home / name).touch()
     environ = {
         "PATH": os.environ["PATH"],
         "HOME": str(home),

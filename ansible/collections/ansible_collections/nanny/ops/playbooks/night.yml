@@ -1,0 +1,84 @@
+---
+# One careful run: snapshot, canary, health check, rollback and report. It fails exactly if something needs attention.
+# It needs NANNY_URL, NANNY_TOKEN and, with a private CA, NANNY_CA_FILE.
+#
+#   ansible-playbook nanny.ops.night [--check] [-e night_guests=web1,db1] [-e night_tags=web]
+#
+# The control plane selects the guests. Any other attempt to narrow the run is refused, since it would patch them all.
+- name: Patch carefully
+  # No task could refuse a limit: Ansible skips a play whose host is left out, and succeeds.
+  hosts: >-
+    {{ 'localhost' if ansible_limit is undefined
+       else undef('nanny.ops.night takes no --limit. Name the guests with -e night_guests=web1,db1.') }}
+  gather_facts: false
+  vars:
+    ansible_become: false
+    ansible_connection: local
+    ansible_pipelining: true
+    ansible_python_interpreter: "{{ ansible_playbook_python }}"
+    is_narrowed: "{{ night_guests is defined or night_tags is defined }}"
+  module_defaults:
+    nanny.ops.rollout:
+      all: "{{ not is_narrowed }}"
+      select:
+        names: "{{ night_guests | default(omit) }}"
+        tags: "{{ night_tags | default(omit) }}"
+  tasks:
+    - name: Check the names of the variables
+      ansible.builtin.assert:
+        that: unknown == []
+        fail_msg: This playbook takes night_guests and night_tags, but not {{ unknown | sort | join(', ') }}.
+        quiet: true
+      vars:
+        unknown: >-
+          {{ query('ansible.builtin.varnames', '^(night|patch)_') | difference(['night_guests', 'night_tags']) }}
+
+    - name: Check the selection
+      ansible.builtin.assert:
+        that:
+          - night_guests is undefined or night_guests is truthy
+          - night_tags is undefined or night_tags is truthy
+        fail_msg: night_guests or night_tags is empty. Give it a value, or leave it out.
+        quiet: true
+
+    - name: Check that no inventory is meant as the selection
+      ansible.builtin.assert:
+        that:
+          - groups['all'] == []
+          - ansible_inventory_sources | list == ['/etc/ansible/hosts'] # an unreadable inventory has no hosts either
+        fail_msg: >-
+          This playbook ignores the hosts of your inventory. Give -e night_guests=web1,db1, or -e 'night_guests=*' for
+          all guests. For the guests of the inventory nanny.ops.fleet, run nanny.ops.patch -e careful=true.
+        quiet: true
+      when: not is_narrowed
+
+    - name: Plan the run
+      nanny.ops.rollout:
+        careful: true
+        state: planned
+      register: preview
+
+    - name: Show the plan
+      ansible.builtin.debug:
+        msg: "{{ lines.splitlines() + preview.plan.unmatched }}"
+      vars:
+        lines: |
+          {% for guest in preview.plan.rings | map(attribute='targets') | flatten %}
+          {% set updates = 'unknown' if guest.packages is none else guest.packages | length %}
+          {% set notes = [guest.protection_gap, guest.warning] | select %}
+          {{ ([guest.name ~ ': package updates: ' ~ updates, 'protection: ' ~ guest.protection] + notes) | join('; ') }}
+          {% endfor %}
+          {% for guest in preview.plan.skipped %}
+          {{ guest.name }} is left out: {{ guest.reason }}
+          {% endfor %}
+
+    - name: Patch, and check again 15 minutes later
+      nanny.ops.rollout:
+        careful: true
+        wait_timeout: 28800 # the run has four hours, and then still finishes its rollbacks and its recheck
+      register: careful_run
+
+    - name: Show the report
+      ansible.builtin.debug:
+        msg: "{{ [careful_run.report.title, careful_run.report.lead] | select }}"
+      when: not ansible_check_mode

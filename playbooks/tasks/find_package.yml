@@ -1,0 +1,1 @@
+../../ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/find_package.yml
