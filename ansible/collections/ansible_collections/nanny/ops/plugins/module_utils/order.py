@@ -6,9 +6,13 @@ from __future__ import annotations
 
 from ansible_collections.nanny.ops.plugins.module_utils.control_plane import ControlPlaneError
 from ansible_collections.nanny.ops.plugins.module_utils.definition import given
+from ansible_collections.nanny.ops.plugins.module_utils.guest import find_guest
 
 OPEN = ("pending", "delivered", "running", "in_progress")
 GOOD = ("ok", "nothing_to_do")
+#: The options of which a task needs one to name its target, and those that exclude each other.
+TARGET = ("guest", "vmid", "agent_id", "hostname")
+EXCLUSIVE = [("guest", "agent_id", "hostname"), ("guest", "vmid")]
 
 
 def agent_of(plane, agent_id, hostname):
@@ -25,13 +29,23 @@ def agent_of(plane, agent_id, hostname):
     return trusted[0]
 
 
-def body_of(options, names, agent_id):
-    """Return the request for an order: the options in ``names`` that are set, the agent and the guest."""
-    body = {name: given(options[name]) for name in names if options[name] is not None}
-    body["agent_id"] = agent_id
+def target_of(plane, options):
+    """Return the fields that name a task's guest or host in a request. Raises ControlPlaneError."""
+    if options["agent_id"] is None and options["hostname"] is None:
+        word = options["vmid"] if options["guest"] is None else options["guest"]
+        if word in (None, ""):
+            raise ControlPlaneError("The target is empty; give one of %s." % ", ".join(TARGET))
+        guest = find_guest(plane, str(word), options["cluster"])
+        return {"agent_id": guest["agent_id"], "vmid": guest["vmid"]}
+    target = {"agent_id": agent_of(plane, options["agent_id"], options["hostname"])["agent_id"]}
     if options["vmid"] is not None:
-        body["vmid"] = options["vmid"]
-    return body
+        target["vmid"] = options["vmid"]
+    return target
+
+
+def body_of(options, names, target):
+    """Return the request for an order: the options in ``names`` that are set, and the target."""
+    return {**{name: given(options[name]) for name in names if options[name] is not None}, **target}
 
 
 def wait(poll, is_over, timeout, clock, sleep, interval=2.0, max_interval=15.0):

@@ -26,7 +26,7 @@ notes:
   - Here O(probes) are checks that show the fault, of the kinds V(unit), V(tcp), V(http) and V(load).
 options:
   guest:
-    description: The name or VMID of the guest. One of O(guest), O(agent_id) and O(hostname) is required.
+    description: The name or VMID of the guest. One of O(guest), O(vmid), O(agent_id) and O(hostname) is required.
     type: str
   cluster:
     description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
@@ -38,7 +38,7 @@ options:
     description: Host name of the node's agent.
     type: str
   vmid:
-    description: With O(agent_id) or O(hostname), the ID of the guest. Without it, the target is the host.
+    description: ID of the guest. Without it, O(agent_id) and O(hostname) name the host.
     type: int
   packages:
     description:
@@ -109,8 +109,16 @@ import uuid
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import DOWNGRADE
-from ansible_collections.nanny.ops.plugins.module_utils.guest import find_guest
-from ansible_collections.nanny.ops.plugins.module_utils.order import GOOD, agent_of, body_of, has_ended, lines, wait
+from ansible_collections.nanny.ops.plugins.module_utils.order import (
+    EXCLUSIVE,
+    GOOD,
+    TARGET,
+    body_of,
+    has_ended,
+    lines,
+    target_of,
+    wait,
+)
 from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
 
 SPEC = {
@@ -152,10 +160,7 @@ def work(module, plane):
 
 
 def _request(options, plane):
-    if options["guest"] is None:
-        return body_of(options, DOWNGRADE, agent_of(plane, options["agent_id"], options["hostname"])["agent_id"])
-    guest = find_guest(plane, options["guest"], options["cluster"])
-    return body_of({**options, "vmid": guest["vmid"]}, DOWNGRADE, guest["agent_id"])
+    return body_of(options, DOWNGRADE, target_of(plane, options))
 
 
 def _downgrade(module, plane, body, result):
@@ -181,8 +186,7 @@ def _diff(updates):
 
 def main():
     """Run as a module."""
-    names = ("guest", "agent_id", "hostname")
-    run(work, SPEC, mutually_exclusive=[names, ("guest", "vmid")], required_one_of=[names])
+    run(work, SPEC, mutually_exclusive=EXCLUSIVE, required_one_of=[TARGET])
 
 
 if __name__ == "__main__":

@@ -31,8 +31,16 @@ options:
   issue:
     description: The problem, in 10 to 2000 characters.
     type: str
+  guest:
+    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
+    type: str
+    version_added: 0.8.0
+  cluster:
+    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    type: str
+    version_added: 0.8.0
   agent_id:
-    description: ID of the node's agent. O(state=present) requires this or O(hostname).
+    description: ID of the node's agent. A host needs this or O(hostname).
     type: str
   hostname:
     description: Host name of the node's agent.
@@ -131,11 +139,20 @@ import uuid
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import INVESTIGATION
-from ansible_collections.nanny.ops.plugins.module_utils.order import agent_of, body_of, has_ended, wait
+from ansible_collections.nanny.ops.plugins.module_utils.order import (
+    EXCLUSIVE,
+    TARGET,
+    body_of,
+    has_ended,
+    target_of,
+    wait,
+)
 
 SPEC = {
     "state": {"type": "str", "choices": ["present", "cancelled", "approved"], "default": "present"},
     "issue": {"type": "str"},
+    "guest": {"type": "str"},
+    "cluster": {"type": "str"},
     "agent_id": {"type": "str"},
     "hostname": {"type": "str"},
     "vmid": {"type": "int"},
@@ -161,10 +178,10 @@ def work(module, plane):
 
 def _start(module, plane):
     options = module.params
-    agent = agent_of(plane, options["agent_id"], options["hostname"])
+    target = target_of(plane, options)
     if module.check_mode:
         return {"changed": False, "investigation": None}
-    body = body_of(options, INVESTIGATION, agent["agent_id"])
+    body = body_of(options, INVESTIGATION, target)
     investigation = plane.ask("investigate", body=body, key=options["idempotency_key"] or str(uuid.uuid4()))
     if options["wait"]:
         investigation = _wait(module, plane, investigation["id"])
@@ -222,12 +239,12 @@ def _wait(module, plane, investigation_id):
 def main():
     """Run as a module."""
     required = [
-        ("state", "present", ("agent_id", "hostname"), True),
+        ("state", "present", TARGET, True),
         ("state", "present", ("issue",)),
         ("state", "cancelled", ("investigation_id",)),
         ("state", "approved", ("investigation_id", "action")),
     ]
-    run(work, SPEC, mutually_exclusive=[("agent_id", "hostname")], required_if=required)
+    run(work, SPEC, mutually_exclusive=EXCLUSIVE, required_if=required)
 
 
 if __name__ == "__main__":

@@ -41,8 +41,16 @@ options:
     description: ID of the order, for O(state=cancelled).
     type: str
     aliases: [operation_id]
+  guest:
+    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
+    type: str
+    version_added: 0.8.0
+  cluster:
+    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    type: str
+    version_added: 0.8.0
   agent_id:
-    description: ID of the node's agent. Either O(agent_id) or O(hostname) is required to place an order.
+    description: ID of the node's agent. A host needs this or O(hostname).
     type: str
   hostname:
     description: Host name of the node's agent.
@@ -202,11 +210,13 @@ import uuid
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import ORDER, REBOOT
 from ansible_collections.nanny.ops.plugins.module_utils.order import (
+    EXCLUSIVE,
     GOOD,
-    agent_of,
+    TARGET,
     body_of,
     diff_of,
     has_ended,
+    target_of,
     wait,
 )
 from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS, warn_if_unprotected
@@ -215,6 +225,8 @@ SPEC = {
     "kind": {"type": "str", "choices": ["patch", "reboot"], "default": "patch"},
     "state": {"type": "str", "choices": ["present", "cancelled"], "default": "present"},
     "order_id": {"type": "str", "aliases": ["operation_id"]},
+    "guest": {"type": "str"},
+    "cluster": {"type": "str"},
     "agent_id": {"type": "str"},
     "hostname": {"type": "str"},
     "vmid": {"type": "int"},
@@ -231,12 +243,12 @@ def work(module, plane):
     """Place an order and wait for it, or cancel it."""
     if module.params["state"] == "cancelled":
         return _cancel(module, plane)
-    agent = agent_of(plane, module.params["agent_id"], module.params["hostname"])
+    target = target_of(plane, module.params)
     rebooting = module.params["kind"] == "reboot"
     if rebooting and module.check_mode:
         return {"changed": True, **_returned(None)}
     place = _place_reboot if rebooting else _place_patch
-    order = place(module, plane, agent["agent_id"])
+    order = place(module, plane, target)
     if not (module.params["wait"] or module.check_mode):
         return {"changed": True, **_returned(order)}
     known = has_ended(order)  # placed earlier with the same idempotency_key, so nothing changes
@@ -247,8 +259,8 @@ def _returned(order):
     return {"order": order, "operation": order}
 
 
-def _place_patch(module, plane, agent_id):
-    body = body_of(module.params, ORDER, agent_id)
+def _place_patch(module, plane, target):
+    body = body_of(module.params, ORDER, target)
     warn_if_unprotected(module, body)
     if module.check_mode:
         body["mode"] = "dry-run"
@@ -256,8 +268,8 @@ def _place_patch(module, plane, agent_id):
     return plane.ask("place patch", body=body, key=_key(module) + ("-check" if module.check_mode else ""))
 
 
-def _place_reboot(module, plane, agent_id):
-    return plane.ask("place reboot", body=body_of(module.params, REBOOT, agent_id), key=_key(module))
+def _place_reboot(module, plane, target):
+    return plane.ask("place reboot", body=body_of(module.params, REBOOT, target), key=_key(module))
 
 
 def _key(module):
@@ -329,8 +341,8 @@ def main():
     run(
         work,
         SPEC,
-        mutually_exclusive=[("agent_id", "hostname")],
-        required_if=[("state", "present", ("agent_id", "hostname"), True), ("state", "cancelled", ("order_id",))],
+        mutually_exclusive=EXCLUSIVE,
+        required_if=[("state", "present", TARGET, True), ("state", "cancelled", ("order_id",))],
     )
 
 

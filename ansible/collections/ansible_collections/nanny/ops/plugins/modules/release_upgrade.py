@@ -23,16 +23,23 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
   - nanny.ops.patch.PROBES
 options:
+  guest:
+    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
+    type: str
+    version_added: 0.8.0
+  cluster:
+    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    type: str
+    version_added: 0.8.0
   agent_id:
-    description: ID of the node's agent. Either O(agent_id) or O(hostname) is required.
+    description: ID of the node's agent.
     type: str
   hostname:
     description: Host name of the node's agent.
     type: str
   vmid:
-    description: ID of the guest.
+    description: ID of the guest. Either O(guest) or O(vmid) is required.
     type: int
-    required: true
   overrides:
     description: Names of readiness checks that shall not refuse the upgrade, such as V(no-snapshot).
     type: list
@@ -103,13 +110,23 @@ import uuid
 
 from ansible_collections.nanny.ops.plugins.module_utils.arguments import run
 from ansible_collections.nanny.ops.plugins.module_utils.calls import RELEASE_UPGRADE
-from ansible_collections.nanny.ops.plugins.module_utils.order import GOOD, agent_of, body_of, diff_of, has_ended, wait
+from ansible_collections.nanny.ops.plugins.module_utils.order import (
+    EXCLUSIVE,
+    GOOD,
+    body_of,
+    diff_of,
+    has_ended,
+    target_of,
+    wait,
+)
 from ansible_collections.nanny.ops.plugins.module_utils.terms import TERMS
 
 SPEC = {
+    "guest": {"type": "str"},
+    "cluster": {"type": "str"},
     "agent_id": {"type": "str"},
     "hostname": {"type": "str"},
-    "vmid": {"type": "int", "required": True},
+    "vmid": {"type": "int"},
     "overrides": {"type": "list", "elements": "str"},
     "wait_timeout": {"type": "int", "default": 36000},
     "idempotency_key": {"type": "str", "no_log": False},
@@ -119,11 +136,13 @@ SPEC.update((name, TERMS[name]) for name in RELEASE_UPGRADE if name in TERMS)
 
 def work(module, plane):
     """Upgrade the guest, or in check mode say whether that would begin."""
-    agent_id = agent_of(plane, module.params["agent_id"], module.params["hostname"])["agent_id"]
+    target = target_of(plane, module.params)
+    if "vmid" not in target:
+        module.fail_json(msg="A release upgrade is for a guest; give guest or vmid.")
     if module.check_mode:
-        return _check(module, plane, agent_id)
+        return _check(module, plane, target)
     key = module.params["idempotency_key"] or str(uuid.uuid4())
-    placed = plane.ask("place release upgrade", body=body_of(module.params, RELEASE_UPGRADE, agent_id), key=key)
+    placed = plane.ask("place release upgrade", body=body_of(module.params, RELEASE_UPGRADE, target), key=key)
     order = _wait(module, plane, lambda: plane.ask("patch", operation_id=placed["id"]))
     report = (order.get("report") or {}).get("release_upgrade") or {}
     result = {
@@ -143,8 +162,8 @@ def work(module, plane):
     return {**result, "diff": diff_of(order)}
 
 
-def _check(module, plane, agent_id):
-    body = {"kind": "readiness", "agent_id": agent_id, "vmid": module.params["vmid"]}
+def _check(module, plane, target):
+    body = {"kind": "readiness", **target}
     placed = plane.ask("place order", body=body, key=str(uuid.uuid4()))
     order = _wait(module, plane, lambda: plane.ask("order", order_id=placed["id"]))
     readiness = (order["result"] or {}).get("readiness")
@@ -180,8 +199,7 @@ def _require_good(module, order, result):
 
 def main():
     """Run as a module."""
-    names = ("agent_id", "hostname")
-    run(work, SPEC, mutually_exclusive=[names], required_one_of=[names])
+    run(work, SPEC, mutually_exclusive=EXCLUSIVE, required_one_of=[("guest", "vmid")])
 
 
 if __name__ == "__main__":
