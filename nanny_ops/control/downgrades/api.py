@@ -22,7 +22,7 @@ else:
 
 router = Router(prefix="/api/downgrades", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
-    "one update": {"value": {"agent_id": "agent-123", "vmid": 101, "packages": ["nginx"]}},
+    "one update": {"value": {"guest": "web1", "packages": ["nginx"]}},
     "a search": {"value": {"agent_id": "agent-123", "vmid": 101, "search": True}},
 }
 Sent = Annotated[Request, Body(openapi_examples=EXAMPLES)]

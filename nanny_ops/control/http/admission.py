@@ -3,6 +3,7 @@
 FastAPI parses a body before it runs a route's dependencies, so they come too late for this.
 """
 
+import json
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -10,9 +11,10 @@ from fastapi import Request, Response
 from fastapi.routing import APIRoute
 from starlette.datastructures import MutableHeaders
 
-from nanny_ops.control.http import browser
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.http import browser, named_guest
 from nanny_ops.control.http.body_limit import SIGN_IN, BodyLimit, limit_of
-from nanny_ops.control.http.caller import authenticate, only_agent, only_person
+from nanny_ops.control.http.caller import authenticate, only_agent, only_person, principal
 from nanny_ops.control.http.request_body import check_json, read_of, replay
 from nanny_ops.control.http.services import services_of
 from nanny_ops.errors import TooLarge, Unauthorized
@@ -51,12 +53,29 @@ class AnyTypeRoute(APIRoute):
 
 
 async def admitted(request: Request, path: str, *, strangers: bool = False) -> Request:
-    """Return the request with a body that may be parsed. Raises as :func:`read_body`."""
+    """Return the request with a body that may be parsed. Raises as :func:`read_body` and ``named_guest.with_ids``."""
     if request.method in browser.SAFE_METHODS or (limit := limit_of(path, services_of(request).settings)) is None:
         return request
     body = await read_body(request, limit, strangers=strangers)
     request.state.is_admitted = True
+    if request.method == "POST" and path in named_guest.REPLACED:
+        body = await _with_guest_ids(Request(request.scope, replay(body, request.receive)), path)
     return Request(request.scope, replay(body, request.receive))
+
+
+async def _with_guest_ids(request: Request, path: str) -> bytes:
+    body = await request.body()
+    try:
+        sent = json.loads(body)
+    except (ValueError, RecursionError):  # the route's parser reports it
+        return body
+    if not named_guest.needs_lookup(path, sent):
+        return body
+    caller = await principal(request)
+    if not isinstance(caller, Person):
+        return body
+    completed = await services_of(request).database.read(lambda tx: named_guest.with_ids(tx, caller, path, sent))
+    return json.dumps(completed).encode()
 
 
 async def read_body(request: Request, limit: BodyLimit, *, strangers: bool = False) -> bytes:

@@ -7,7 +7,7 @@ from typing import Any
 from fastapi import FastAPI
 from fastapi.openapi.utils import get_openapi
 
-from nanny_ops.control.http import generated_clients
+from nanny_ops.control.http import generated_clients, named_guest
 from nanny_ops.control.http.problem import FLAT
 
 #: Paths that need no token.
@@ -66,6 +66,7 @@ def install(app: FastAPI) -> None:
 def complete(document: dict[str, Any]) -> dict[str, Any]:
     """Add security schemes and error responses to every operation, and give the schemas readable names."""
     document = _named(document)
+    named_guest.document(document)
     parts = document.setdefault("components", {})
     parts["securitySchemes"] = {"bearer": {"type": "http", "scheme": "bearer", "bearerFormat": "JWT"}}
     parts.setdefault("schemas", {}).update({"FlatError": _flat_schema(), "NestedError": _nested_schema()})

@@ -192,7 +192,17 @@ def from_validation(errors: list[Any], body_fields: Sequence[str] = ()) -> BadRe
         message = f"{message.removesuffix('.')}. {careful.ELSEWHERE}"
     elif body_fields and first["type"] in UNKNOWN_FIELD and tuple(first["loc"][:-1]) == ("body",):
         message += f" Its fields are: {', '.join(body_fields)}."
+    elif first["type"] == "missing" and (hints := _hints_for_missing(errors, body_fields)):
+        message = " ".join([f"{message.removesuffix('.')}.", *hints])
     return ValidationFailed(message, field=fields[0]["field"], fields=fields)
+
+
+def _hints_for_missing(errors: list[Any], body_fields: Sequence[str]) -> list[str]:
+    """Return the likely reasons for which the first error's field is missing: a typo, or no ``careful``."""
+    hints = [f"The field {_field(item)} is unknown." for item in errors if item["type"] in UNKNOWN_FIELD][:1]
+    if "careful" in body_fields and _field(errors[0]) in ("policy", "policy.mode"):
+        hints.append('Send "careful": true to install with a snapshot and a health check, or a policy with its mode.')
+    return hints
 
 
 def check_choice(field: str, value: str, choices: Iterable[str]) -> None:

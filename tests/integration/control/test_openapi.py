@@ -14,6 +14,7 @@ from hypothesis.errors import Unsatisfiable
 from schemathesis import GenerationMode
 from schemathesis.core.control import SkipTest
 
+from nanny_ops.control.http import named_guest
 from tests.integration.control import resources, snapshots
 from tests.integration.control.conftest import Server, enrol_by, make_server, sign_in
 from tests.integration.control.old_agent import enrol_old
@@ -146,7 +147,9 @@ def prepare(case: Any, known: Known, *, real: bool) -> None:
         if case.path.startswith("/api/tools/"):
             ids = {"name": "fleet_health"}
         case.path_parameters = {name: ids.get(name, value) for name, value in case.path_parameters.items()}
-        if isinstance(case.body, dict) and "agent_id" in case.body:
+        is_order = named_guest.REPLACED.get(case.path) == "vmid"
+        if isinstance(case.body, dict) and ("agent_id" in case.body or is_order):
+            case.body.pop("guest", None)
             case.body["agent_id"] = known.ids["agent_id"]
         case.headers.pop("Authorization", None)
 

@@ -72,6 +72,7 @@ def test_every_call_matches_the_openapi_document(document: dict[str, Any], name:
         taken = set(document["components"]["schemas"]["NewInvestigation"]["properties"]) - {"kind"}
     if name == "place order":  # its body depends on the kind, and the collection orders only readiness checks
         taken = {"kind", *(field.name for field in fields(ReadinessRequest))}
+    taken -= {"guest"}  # the modules look a guest up themselves, which also works with a control plane before 0.8.0
     what_to_do = "add it to plugins/module_utils/calls.py and to the module, or to NOT_OFFERED with the reason"
     assert set(call.sends) == taken - NOT_OFFERED.get(name, set()), what_to_do
     answer = next(answer for status, answer in operation["responses"].items() if status.startswith("2"))
