@@ -23,6 +23,7 @@ from fastapi import Request
 from fastapi.testclient import TestClient
 from hypothesis import HealthCheck, settings
 
+from nanny_ops.cli.terminal import losses
 from nanny_ops.control.accounts import users
 from nanny_ops.control.accounts.principal import HostAgent, Principal
 from nanny_ops.control.agents.store import agent_store
@@ -32,6 +33,7 @@ from nanny_ops.control.scripts import signature
 from nanny_ops.control.settings import Settings
 from nanny_ops.lab.isolation import isolated
 from nanny_ops.protocol.agents.feature import ANNOUNCED
+from nanny_ops.protocol.loss import Loss
 from tests.support import without_netlink
 from tests.support.memory_disk import in_memory
 from tests.support.operator_client import EMAIL, PASSWORD
@@ -79,6 +81,27 @@ def cheap_passwords() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(users, "_hasher", CHEAP)
         yield
+
+
+@pytest.fixture(autouse=True)
+def unknown_losses() -> Iterator[list[str]]:
+    """Fail a test in whose process a command succeeds although its losses could not be described.
+
+    A test that expects this empties the list. A control plane without the route, as most fakes are, does not count.
+    """
+    unknown: list[str] = []
+    announced = losses.announced
+
+    @contextlib.contextmanager
+    def watched(found: list[Loss]) -> Iterator[None]:
+        with announced(found):
+            yield
+        unknown.extend(loss.text for loss in found if loss.code == "unknown" and "older than" not in loss.text)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(losses, "announced", watched)
+        yield unknown
+    assert not unknown
 
 
 @pytest.fixture(scope="session")

@@ -8,6 +8,9 @@ from annotated_types import MaxLen
 #: Days for which a copy is kept.
 KEPT_DAYS = 30
 
+#: The code of the loss of snapshots whose guest needs attention.
+NEEDED_SNAPSHOT = "needed_snapshot"
+
 
 @dataclass(frozen=True, kw_only=True)
 class LossRequest:

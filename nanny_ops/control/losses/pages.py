@@ -56,7 +56,7 @@ async def _losses(visit: Visit, *, keep: bool) -> list[Loss]:
     request = parse(LossRequest, {"method": method, "path": f"/api/{path}", "keep": keep})
     if found := losing_acts.find(request):
         request = replace(request, body=await _body(visit, *found))
-    return (await loss_api.describe(request, visit.person, visit.control, is_form=True)).losses
+    return (await loss_api.describe(visit.request, request, visit.person, visit.control, is_form=True)).losses
 
 
 async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
@@ -74,4 +74,5 @@ async def _body(visit: Visit, act: Act, keys: list[str]) -> dict[str, Any]:
         return admin_pages.read_changes(sent)
     if act is Act.PRUNE:
         return {"guest_id": sent.get("guest_id", ""), "keep": 0}
-    return {name: sent[name] for name in ("agent_id", "vmid", "name", "role", "team_id", "disabled") if sent.get(name)}
+    names = ("agent_id", "vmid") if act is Act.PLACE_ORDER else ("name", "role", "team_id", "disabled")
+    return {name: sent[name] for name in names if sent.get(name)}

@@ -60,13 +60,19 @@ def brief(plan: RolloutPlan) -> list[str]:
 def outline(plan: RolloutPlan) -> list[str]:
     """Return the updates and snapshots of a plan that somebody is asked to confirm, and whether a reboot may follow."""
     targets = _targets(plan)
-    lines = [f"To patch: {_names(targets, 'no updates at present')}."]
-    if any(target.protection == "snapshot" for target in targets):
-        sentences = [*_sure_snapshots(targets), *_snapshot_lifetime(plan.request)]
-        lines += [" ".join(sentences)] if sentences else []
+    lines = [f"To patch: {_names(targets, 'no updates at present')}.", *planned_snapshots(plan)]
     if plan.request.reboot != "never":
         lines.append(_reboots(plan.request, targets))
     return lines
+
+
+def planned_snapshots(plan: RolloutPlan) -> list[str]:
+    """Return a line that says which targets get a snapshot and how long it stays; none if no target gets one."""
+    targets = _targets(plan)
+    if not any(target.protection == "snapshot" for target in targets):
+        return []
+    sentences = [*_sure_snapshots(targets), *_snapshot_lifetime(plan.request)]
+    return [" ".join(sentences)] if sentences else []
 
 
 def exceptions(plan: RolloutPlan) -> list[str]:

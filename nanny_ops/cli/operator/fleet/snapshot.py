@@ -1,6 +1,7 @@
 """``nanny-ops snapshot``: snapshots and backups that orders made, the rollback to one, and the removal of old ones."""
 
 import uuid
+from contextlib import suppress
 from dataclasses import asdict, replace
 from typing import Annotated, Any, get_args
 
@@ -14,10 +15,11 @@ from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.name_lookup import GUEST_NAMES, find_agent, pick
 from nanny_ops.cli.operator.support.short_id import UUID
 from nanny_ops.cli.terminal import prompt
-from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, moment, show, show_one
+from nanny_ops.cli.terminal.table import AsJson, Column, Extra, Limit, Note, age, flag, moment, show, show_one, warn
 from nanny_ops.cli.terminal.value_format import in_words, printable
 from nanny_ops.client import Client
 from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, LossRequest
 from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.prune import Prune, Pruning
 from nanny_ops.protocol.rollback import RollbackPreview
@@ -135,7 +137,12 @@ def prune(
     with connect() as client:
         body: dict[str, Any] = {"older_than_hours": older_than, "keep": keep, "dry": dry_run}
         where = _where(client, guest, agent, cluster)
-        response = client.prune({**{name: value for name, value in where.items() if value}, **body})
+        body |= {name: value for name, value in where.items() if value}
+        response = client.prune(body)
+        if dry_run and response.orders:
+            with suppress(NotFound):  # a control plane before 0.6.0 names no losses
+                found = client.losses(LossRequest(method="POST", path="/api/prunes", body=body | {"dry": False}))
+                warn(*(loss.text for loss in found.losses if loss.code == NEEDED_SNAPSHOT))
         if watch:
             for order in response.orders:
                 client.wait(order.id)

@@ -22,7 +22,7 @@ def start(client: Client, request: dict[str, Any], *, yes: bool, quiet: bool) ->
     plan = client.plan_rollout(request)
     warn(*plan.unmatched)  # also if quiet: a misspelt tag leaves guests unpatched, and no report names them
     if not quiet:
-        lines = plan_words.brief(plan)
+        lines = [*plan_words.brief(plan), *plan_words.planned_snapshots(plan)]
         print_lines(lines, err=True)
         warn(*plan_words.unsaid(plan.warnings(brief=True), lines))
     if not (yes or prompt.confirm("Patch now?")):

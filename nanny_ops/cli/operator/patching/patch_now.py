@@ -23,6 +23,7 @@ from nanny_ops.cli.operator.patching import (
 from nanny_ops.cli.operator.support import guest_as_package, shared_options
 from nanny_ops.cli.operator.support.choice import FAIL_ON_HELP, FAILING, choice
 from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.target import HOST_HELP, NO_WAIT_HELP, Target, Yes, find_target
 from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
@@ -36,7 +37,14 @@ from nanny_ops.protocol.operation import GOOD
 from nanny_ops.protocol.patch import PatchOperation
 from nanny_ops.protocol.patch_report import BY_PACKAGE_MANAGER
 from nanny_ops.protocol.regression import FAILS, RegressionCheck
-from nanny_ops.protocol.rollout import MAX_TARGETS, SETTLED_STATES, Rollout, RolloutPlan, RolloutTarget
+from nanny_ops.protocol.rollout import (
+    MAX_RECHECK_MINUTES,
+    MAX_TARGETS,
+    SETTLED_STATES,
+    Rollout,
+    RolloutPlan,
+    RolloutTarget,
+)
 
 DOING = {"patch": "Patching.", "reboot": "Rebooting.", "probe": "Running the probes."}
 #: The options that the short help only names.
@@ -72,6 +80,15 @@ Tags = Annotated[
 Quiet = Annotated[
     bool, typer.Option("--quiet", help="With --careful: silent unless a guest needs attention.", rich_help_panel=MORE)
 ]
+Recheck = Annotated[
+    int | None,
+    duration(
+        f"With --careful: time until the recheck, by default {careful.SCHEDULE['recheck_minutes']}m; 0 for none.",
+        unit="m",
+        high=MAX_RECHECK_MINUTES,
+        rich_help_panel=MORE,
+    ),
+]
 Rollback = Annotated[str, choice(("auto", "never"), "Whether a broken guest is rolled back", rich_help_panel=MORE)]
 
 
@@ -102,6 +119,7 @@ def now(
     no_reboot: Annotated[bool, typer.Option("--no-reboot", help="Do not reboot, even if that is required.")] = False,
     rollback: Rollback = "auto",
     rehearse: Rehearse = False,
+    recheck: Recheck = None,
     fail_on: Annotated[str, choice(FAILING, FAIL_ON_HELP, rich_help_panel=MORE)] = "",
     host: Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=MORE)] = False,
     yes: Yes = False,
@@ -120,7 +138,7 @@ def now(
     if names and exclude_guest:
         raise SettingsError("--exclude-guest is for --all and --tag; name only the guests that you want to patch.")
     is_careful, manner = is_careful or not names, _Manner(yes, quiet, no_wait, as_json, fail_on)
-    _check_options(manner, is_careful=is_careful, dry_run=dry_run, accept_loss=accept_loss)
+    _check_options(manner, is_careful=is_careful, dry_run=dry_run, accept_loss=accept_loss, recheck=recheck)
     order, _, left_out = patch_run.parse(patch_run.RawOptions(exclude=exclude, exclude_guest=exclude_guest, **given))
     policy = {field: order[field] for field in ("exclude", *SHARED.values())}
     policy |= {"security_only": security_only, "rehearse": rehearse, "rollback": rollback}
@@ -134,6 +152,8 @@ def now(
             code = _look(client, found, _selection([], tags, left_out), policy, manner)
         elif is_careful:
             request = _selection(found, tags, left_out) | {"policy": policy | {"ignore_exclusion": ignore_exclusion}}
+            if recheck is not None:
+                request["recheck_minutes"] = recheck
             code = _patch_carefully(client, request | {"reboot": "never"} if no_reboot else request, manner)
         else:
             guests = [one.guest for one in found]
@@ -143,13 +163,15 @@ def now(
     raise typer.Exit(code)
 
 
-def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_loss: bool) -> None:
+def _check_options(manner: _Manner, *, is_careful: bool, dry_run: bool, accept_loss: bool, recheck: int | None) -> None:
     """Raise SettingsError for options that do not go together."""
     if (manner.as_json or manner.quiet) and not (manner.yes or dry_run):
         option = "--json" if manner.as_json else "--quiet"
         raise SettingsError(f"With {option} nothing is asked; give --yes, or --dry-run.")
     if manner.quiet and not is_careful:
         raise SettingsError("--quiet is for a patch that nobody watches; add --careful.")
+    if recheck is not None and not is_careful:
+        raise SettingsError("Only a careful patch has a recheck; add --careful.")
     if is_careful and accept_loss:
         raise SettingsError("Accept a loss by itself, with 'nanny-ops patch GUEST --accept-loss'.")
     if is_careful and manner.fail_on:

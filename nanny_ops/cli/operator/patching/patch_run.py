@@ -1,5 +1,6 @@
 """``nanny-ops patch run``: one order, or with selection options one for each matching target."""
 
+import sys
 import uuid
 from dataclasses import asdict, dataclass, fields, replace
 from typing import Annotated, Any, TypeVar, get_args
@@ -29,6 +30,10 @@ from nanny_ops.protocol.patch_order import DECLARED, DEFAULT_LOCK_TIMEOUT, Conff
 
 TARGETS_PANEL, METHOD_PANEL, SAFETY_PANEL = "Targets", "Upgrade", "Safety"
 Words = list[str] | None
+WEAKER = (
+    "This form has no canary, search, recheck or rollback of a lost function, and can exit with 0 on a broken guest. "
+    "Use 'nanny-ops patch GUEST --careful' or 'nanny-ops patch --all' for those."
+)
 Careful = Annotated[bool, typer.Option("--careful", help="Install, with a snapshot, health check and rollback.")]
 
 
@@ -239,13 +244,18 @@ class RawOptions:
 
 @shared_options.from_fields(RawOptions, [field.name for field in fields(RawOptions)])
 def run(context: typer.Context, careful: Careful = False, **given: Any) -> None:
-    """Order a dry run, or with --careful an update, on one target or a selection."""
+    """Order a dry run, or with --careful an update, on one target or a selection.
+
+    It can exit with 0 on a broken guest; 'nanny-ops patch GUEST --careful' does not.
+    """
     typed = _checked(RawOptions(**given))
     order, select, exclusions = parse(typed)
     if careful:
         order = careful_defaults.policy(patch_choice.for_careful(order, typed_options(context)))
     if not typed.quiet:
         patch_choice.warn_if_unprotected(order, "" if careful else "--careful")
+    if careful and sys.stderr is not None and sys.stderr.isatty() and not typed.quiet:  # cron would mail the line
+        warn(WEAKER)
     guests = list(dict.fromkeys(patch_choice.split_values(typed.guest)))
     if guests and (select or typed.every):
         raise SettingsError("--guest names guests one by one; with selection options give --vmid or --name.")

@@ -15,6 +15,7 @@ from nanny_ops.control.losses.describe.context import Context, Found, command, n
 from nanny_ops.control.losses.describe.orders import guests_of
 from nanny_ops.control.scripts.store import signature_store
 from nanny_ops.protocol.loss import Loss
+from nanny_ops.protocol.team import AgentMove, MemberRequest
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.user import LeftBehind, UserChange
 
@@ -33,10 +34,11 @@ def revoke_agent(context: Context, key: str) -> Found:
 
 def move_agent(context: Context, key: str) -> Found:
     """Describe the move of an agent to another team."""
-    agent, body = seen_by(context.tx, context.person, key), context.request.body
+    agent = seen_by(context.tx, context.person, key)
     context.person.require(agent.team_id, "admin")
-    if context.person.team_for("admin", named=str(body.get("team_id", ""))) != agent.team_id:
-        team, more = team_store.names(context.tx)[agent.team_id], ["--cluster"] if body.get("cluster") else []
+    move = context.body(AgentMove)
+    if context.person.team_for("admin", named=move.team_id) != agent.team_id:
+        team, more = team_store.names(context.tx)[agent.team_id], ["--cluster"] if move.cluster else []
         moved = f"the cluster of {agent.hostname}" if more else agent.hostname
         text = f"The schedules, team-wide holds and notifications of {team} no longer cover {moved} and its guests."
         undo = command("agent", "move", agent.id, *more, to=team)
@@ -90,7 +92,8 @@ def end_role(context: Context, team: str, key: str) -> Found:
     team_id = context.person.team_for("admin", named=team)
     user = user_store.by_email(context.tx, key) if "@" in key else user_store.get(context.tx, key)
     if user is not None:
-        yield from _role(context, user, team_id, context.request.body.get("role"))
+        role = context.body(MemberRequest).role if context.request.method == "PUT" else None
+        yield from _role(context, user, team_id, role)
         yield from _ended_with(context, user.id, [team_id])
 
 

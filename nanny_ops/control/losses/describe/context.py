@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TypeVar
+from typing import Any, TypeVar, cast
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -39,11 +39,13 @@ class Context:
     draft: Schedule | None = None
     #: Whether the request stands for a form of the console.
     is_form: bool = False
+    #: The parser of the request's route; None for a command with ``--local``, which has no route.
+    parser: TypeAdapter[Any] | None = None
 
     def body(self, record: type[T]) -> T:
-        """Return the body as a record, read as leniently as the API does. Raises ValidationFailed."""
+        """Return the body as its route reads it, with the same defaults and checks. Raises ValidationFailed."""
         try:
-            return TypeAdapter(record).validate_python(self.request.body)
+            return cast("T", (self.parser or TypeAdapter(record)).validate_python(self.request.body))
         except ValidationError as error:
             first = error.errors()[0]
             raise ValidationFailed(f"{'.'.join(map(str, first['loc']))}: {first['msg']}.") from None

@@ -9,6 +9,8 @@ from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses.describe.context import Context, Found, command
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.cve import CveAcceptanceRequest
+from nanny_ops.protocol.exclusion import ExclusionRequest
 from nanny_ops.protocol.logic import schedule_words
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.text.clock import stamp
@@ -49,18 +51,18 @@ def end_exclusion(context: Context, key: str) -> Found:
     if guest is None or old is None or not old.created_at:
         return
     context.person.require(guest.team_id, "operator", "patch")
-    body, is_replaced = context.request.body, context.request.method == "PUT"
-    if is_replaced and (body.get("reason", ""), body.get("expires_at") or None) == (old.reason, old.expires_at):
+    new = context.body(ExclusionRequest) if context.request.method == "PUT" else None
+    if new and (new.reason, new.expires_at or None) == (old.reason, old.expires_at):
         return
-    text = f"The exclusion of {guest.name} ({old.reason or 'no reason'}) {'is replaced' if is_replaced else 'ends'}."
+    text = f"The exclusion of {guest.name} ({old.reason or 'no reason'}) {'is replaced' if new else 'ends'}."
     undo = command("guest", "exclude", guest.id, reason=old.reason, until=old.expires_at)
     yield Loss(code="exclusion", text=text, names=[guest.name], asks=False, undo=undo)
 
 
 def end_acceptance(context: Context, key: str = "") -> Found:
     """Describe the end of an accepted risk, or without ``key`` its replacement."""
-    body = context.request.body
-    replaced = (str(body.get("cve", "")).upper(), body.get("target_id", ""))
+    new = None if key else context.body(CveAcceptanceRequest)
+    replaced = (new.cve.upper(), new.target_id) if new else None
     for row in acceptance_store.of_teams(context.tx, context.person.teams_as("operator"), context.now):
         if row.id == key or (row.cve.upper(), row.target_id) == replaced:
             is_guest = proxmox_store.guest(context.tx, row.target_id, [row.team_id]) is not None

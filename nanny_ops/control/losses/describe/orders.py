@@ -12,12 +12,13 @@ from nanny_ops.control.orders import order_kind, order_service
 from nanny_ops.control.orders import target as order_target
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import batches, prune
+from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.failure.failure_history import name_of
 from nanny_ops.control.patching.store import batch_store
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.protocol.logic import careful, node_reboot
-from nanny_ops.protocol.loss import Loss
+from nanny_ops.protocol.loss import NEEDED_SNAPSHOT, Loss
 from nanny_ops.protocol.maintenance import MaintenanceRequest
 from nanny_ops.protocol.operation import OPEN, AnyKind, Status
 from nanny_ops.protocol.patch_batch import BatchRequest
@@ -45,6 +46,12 @@ def remove_snapshots(context: Context) -> Found:
             age, count = counted(pruning.older_than_hours, "hour"), counted(pruning.keep, "newer one")
             text += f" A snapshot goes if it is older than {age}, and at any age if its guest has {count}."
         yield Loss(code="snapshots", text=text, names=names, final=True)
+    for order in orders:
+        agent = order_service.get_agent(context.tx, context.person, order.agent_id)
+        state = story.at(context.tx, agent.team_id, (agent.cluster_pk or agent.id, order.target))
+        if state.needs_attention:
+            text = f"{order.guest} {state.words}, and loses the rollback to {named(order.snapshots, 'snapshot')}."
+            yield Loss(code=NEEDED_SNAPSHOT, text=text, names=[order.guest])
 
 
 def place(context: Context, route: str) -> Found:

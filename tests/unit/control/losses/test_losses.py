@@ -16,8 +16,10 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.db.schema import METADATA
 from nanny_ops.control.losses import copies, originals
 from nanny_ops.control.losses import store as loss_store
+from nanny_ops.control.patching.failure import story
 from nanny_ops.control.windows import window_service
 from nanny_ops.errors import NotFound, Unavailable
+from nanny_ops.protocol.condition import Condition
 from nanny_ops.protocol.logic import losing_acts
 from nanny_ops.protocol.loss import Loss
 from nanny_ops.protocol.window import WindowRequest
@@ -385,3 +387,14 @@ def test_a_script_without_stderr_keeps_its_stdout(capsys: pytest.CaptureFixture[
     with redirect_stderr(None), losses.announced([Loss(code="hold", text="The hold ends.")]):
         pass
     assert capsys.readouterr().out == ""
+
+
+def test_a_prune_says_that_its_guest_needs_repair(site: Site) -> None:
+    site.add_snapshot()
+    line = "snapshot prune --keep 0 --guest web1"
+    assert "needs repair" not in site.must(f"{line} --dry-run").stderr
+    broken = {("c1", "lxc:100"): story.TargetStory(condition=Condition(state="needs_repair"))}
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(story, "at", lambda _tx, _team, place: broken[place])
+        for command in (f"{line} --dry-run", line):
+            assert "web1 needs repair, and loses the rollback" in site.must(command).stderr
