@@ -83,9 +83,7 @@ def check_key(tx: Tx, settings: Settings) -> None:
             f"its data directory to {file} and leave secret_key unset, or set secret_key to the same value as there."
         )
     else:
-        advice = (
-            f"Put the key back, or restore the last backup from {settings.backup_dir}: {_restore_command(settings)}"
-        )
+        advice = _key_advice(settings)
     raise SettingsError(
         f"{fault}\n{advice}\nIf the key was changed on purpose or is lost for good, stop all control planes and run "
         "'nanny-ops-admin db accept-key'."
@@ -115,6 +113,23 @@ def mark_used(settings: Settings) -> None:
     mark = _mark(settings, kind_of(settings))
     if not mark.exists():
         mark.touch(mode=0o600)
+
+
+def _key_advice(settings: Settings) -> str:
+    """Return the ways to the right key. A restore is the last, since the data may be sound."""
+    lines = [
+        "Give this command the service's key: run it with nanny-ops-admin, or set NANNY_SECRET_KEY as the service does."
+    ]
+    if settings.secret_key.get_secret_value():
+        lines.append(
+            "If this is the service's unchanged key, a command of 0.6.0 or earlier may have run without it. Then run "
+            "'nanny-ops-admin db accept-key' with this key; no data is lost."
+        )
+    lines.append(
+        "If the service has lost its key, put a copy back. Only without a copy, restore the last backup from "
+        f"{settings.backup_dir}, which discards all newer data: {_restore_command(settings)}"
+    )
+    return "\n".join(lines)
 
 
 def _restore_command(settings: Settings) -> str:

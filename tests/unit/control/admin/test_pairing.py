@@ -95,6 +95,23 @@ def test_the_key_may_move_into_the_settings_but_not_change(used: Settings) -> No
     pairing.require_both(moved)
 
 
+def test_a_command_without_the_key_of_the_service_advises_that_key(tmp_path: Path, now: datetime) -> None:
+    use(open_prepared(Settings(data_dir=with_store(tmp_path), secret_key=SecretStr("k" * 32))), now)
+    with pytest.raises(SettingsError, match=r"^.*\nGive this command the service's key.*NANNY_SECRET_KEY"):
+        pairing.require_both(Settings(data_dir=tmp_path))
+
+
+def test_the_service_goes_on_after_an_old_command_without_its_key(tmp_path: Path, now: datetime) -> None:
+    service = Settings(data_dir=with_store(tmp_path), secret_key=SecretStr("k" * 32))
+    use(open_prepared(service), now)
+    use(open_database(Settings(data_dir=tmp_path)), now)
+    with pytest.raises(SettingsError, match=r"(?s)unchanged key.*db accept-key.*db restore"):
+        pairing.require_both(service)
+    with closing(open_database(service)) as database:
+        database.write_now(lambda tx: pairing.accept_key(tx, service, now))
+    pairing.require_both(service)
+
+
 def test_a_first_start_may_be_interrupted_after_each_step(tmp_path: Path) -> None:
     settings = Settings(data_dir=tmp_path)
     (tmp_path / "secret.key").touch()
