@@ -37,9 +37,8 @@ from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.schedules import cover as schedule_cover
-from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.schedules import next_run, work
 from nanny_ops.control.schedules import view as schedule_view
-from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.agents.agent import Agent
@@ -168,7 +167,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         unpatched=unpatched,
         unread=story.unread(tx, person.teams),
         weak_symptoms=story.weak_symptoms(tx, person.teams),
-        due_soon=set() if is_halted else _due_soon(tx, schedules, history, now) - unpatched,
+        due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),
     )
 
 
@@ -193,16 +192,16 @@ def _shared(tx: Tx, person: Person, busy: set[str]) -> dict[str, SharedServices]
     return {cluster.id: shared_services.of_cluster(cluster) for cluster in clusters if cluster.id not in busy}
 
 
-def _due_soon(tx: Tx, schedules: list[Schedule], history: History, now: datetime) -> set[str]:
+def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) -> set[str]:
     """Leave out a schedule that chooses among the packages, or whose last run has not taken place."""
-    places = set()
-    for schedule in schedules:
-        policy, last = schedule.policy, schedule.last_run
-        if policy.mode != "apply" or policy.only or policy.exclude or policy.cves or (last and last.state in NOT_RUN):
-            continue
-        if schedule.next and schedule.next.start <= stamp(now + timedelta(weeks=1)):
-            places |= {target.place for target in schedule_forecast.targets(tx, schedule.team_id, schedule)}
-    return {one.id for one in history.machines.by_id.values() if one.place in places and not one.is_stopped}
+    reliable = {one.id for one in schedules if not (one.last_run and one.last_run.state in NOT_RUN)}
+    until = now + timedelta(weeks=1)
+    return {
+        key
+        for team_id in person.teams
+        for key, runs in next_run.by_target(tx, team_id, now).items()
+        if any(run.at <= until and run.schedule_id in reliable and not run.is_partial for run in runs)
+    }
 
 
 def _waits(tx: Tx, person: Person) -> list[tuple[NamedOrder, RepairWait]]:

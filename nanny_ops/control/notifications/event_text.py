@@ -27,6 +27,7 @@ from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.target_item import package_lines
 from nanny_ops.control.rollouts import verdict as rollout_verdict
 from nanny_ops.control.rollouts.store import rollout_store
+from nanny_ops.control.schedules import next_run
 from nanny_ops.control.schedules.store import schedule_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.protocol.finding import TOPICS, headline
@@ -38,6 +39,7 @@ from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.rollout import MAX_TARGETS
 from nanny_ops.protocol.text import units
+from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import counted, with_rest
 from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
 
@@ -122,8 +124,6 @@ _PAGES = {
     "playbook-run": "playbook-runs",
 }
 ROLLS_BACK = "nanny-ops now rolls the guest back to its snapshot; leave it to that. The report says how that has ended."
-#: Schedules that a message considers.
-MAX_SCHEDULES = 100
 #: CVEs that a message names.
 MAX_CVES = 10
 
@@ -184,7 +184,7 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     """Return the text of an event that has a form of its own; None for any other."""
     kind, detail = record["kind"], record["detail"]
     if kind == "security.waiting":
-        return _security(tx, team_id, detail, zone)
+        return _security(tx, team_id, record, zone)
     if kind == OWN_PROBLEM:
         return _own_problems(detail)
     if write := {"downgrade.ended": _downgrade, "updates.undone": _undone}.get(kind):
@@ -321,7 +321,8 @@ def _diagnosis(tx: Tx, order_id: str) -> list[str]:
     return [*first.evidence[:3], *steps, *found, *disputed, *changes]
 
 
-def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | None) -> Text:
+def _security(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text:
+    detail = record["detail"]
     total = detail["guests"] + detail["hosts"]
     packages = with_rest(detail["packages"], detail["fixes"])
     targets = [f"{item['name']} ({item['fixes']:,})" for item in detail["targets"]]
@@ -329,13 +330,24 @@ def _security(tx: Tx, team_id: str, detail: Mapping[str, Any], zone: tzinfo | No
         f"{counted(detail['fixes'], 'security fix')}: {packages}",
         f"On {with_rest(targets, total)}",
     ]
-    schedules = schedule_store.page(tx, [team_id], MAX_SCHEDULES, 0, "")[0]
-    runs = [(one.next_at, one.name) for one in schedules if one.next_at and one.definition.policy.mode == "apply"]
-    at, name = min(runs, default=(None, ""))
-    lines.append(f"Next run: {wording.local(at, zone)} ({name})" if at else "No schedule will install them.")
+    runs = next_run.by_target(tx, team_id, parse_stamp(record["at"]))
+    groups: dict[next_run.PlannedRun | None, list[str]] = {}
+    for item in detail["targets"]:
+        if "id" in item:  # an event of 0.7.0 or earlier has only names
+            groups.setdefault(runs[item["id"]][0] if item["id"] in runs else None, []).append(item["name"])
+    lines += [_next_run(run, join_names(names) if len(names) < total else "", zone) for run, names in groups.items()]
     return Text(
         f"Security updates are pending on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates"
     )
+
+
+def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) -> str:
+    """Return the line on the next run of some targets; without names it is about all."""
+    where = f" on {names}" if names else ""
+    if run is None:
+        return f"No run is scheduled{where}."
+    limit = ", which leaves some packages out" if run.is_partial else ""
+    return f"Next run{where}: {wording.local(run.at, zone)} ({run.schedule}{limit})"
 
 
 def _downgrade(record: Record) -> Text:

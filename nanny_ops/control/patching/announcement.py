@@ -52,7 +52,9 @@ def describe(rows: Sequence[package_store.PackageOnTarget], told: Set[tuple[str,
         "packages": [" ".join(fix) for fix in sorted(fixes, key=lambda fix: (fix in told, fix))[:NAMED]],
         "guests": sum(target != "host" for _, target, _ in targets),
         "hosts": sum(target == "host" for _, target, _ in targets),
-        "targets": [{"name": name, "fixes": number} for (_, _, name), number in targets.most_common(NAMED)],
+        "targets": [
+            {"id": key, "name": name, "fixes": number} for (key, _, name), number in targets.most_common(NAMED)
+        ],
     }
 
 

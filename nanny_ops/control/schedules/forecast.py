@@ -41,7 +41,7 @@ def of_request(tx: Tx, team_id: str, request: ScheduleRequest, starts: Iterable[
     # The overview shows these warnings. A count removes a snapshot each night, and no host ever has one.
     # The plan of a run names both.
     work = replace(work, names_lost_snapshots=False, names_unprotected_hosts=False)
-    return Forecast(tx, team_id, work, _in_use(selected, request), now).warnings(refusals=True)
+    return Forecast(tx, team_id, work, in_use(selected, request), now).warnings(refusals=True)
 
 
 def targets(tx: Tx, team_id: str, request: ScheduleRequest) -> list[Candidate]:
@@ -50,7 +50,7 @@ def targets(tx: Tx, team_id: str, request: ScheduleRequest) -> list[Candidate]:
     return list(fleet.of(request))
 
 
-def _in_use(selected: Sequence[Candidate], request: ScheduleRequest) -> list[Candidate]:
+def in_use(selected: Sequence[Candidate], request: ScheduleRequest) -> list[Candidate]:
     """Leave out stopped guests, unless the schedule starts them."""
     starts = request.policy.start_stopped
     return [target for target in selected if starts or target.guest is None or target.guest.status != "stopped"]

@@ -29,7 +29,7 @@ from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED, item_of, package_lines, place_of, verdict_of
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.schedules import cover as schedule_cover
-from nanny_ops.control.schedules import hold_list
+from nanny_ops.control.schedules import hold_list, next_run
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage, restored
@@ -170,7 +170,7 @@ def of_targets(
         is_excluded = row is not None and row.guest_id in unpatched
         has_fixes = False
         if row is not None and is_done and not is_excluded:
-            has_fixes = _has_open_fixes(tx, target, row, chosen, known_fixes)
+            has_fixes = _has_open_fixes(tx, target, row, chosen, known_fixes, now)
         entries.append(
             Entry(
                 target=target,
@@ -221,25 +221,26 @@ def _unexplained(verdict: TargetVerdict, end: End | None, held: set[str]) -> Tar
     return replace(verdict, level=reasons[0].entry.level if reasons else "success", reasons=reasons)
 
 
-def _has_open_fixes(tx: Tx, target: ReportTarget, row: UpkeepRow, chosen: Held, explained: set[str]) -> bool:
+def _has_open_fixes(
+    tx: Tx, target: ReportTarget, row: UpkeepRow, chosen: Held, explained: set[str], now: datetime
+) -> bool:
     """Return whether security fixes are pending beyond those ``explained``, and wait for the admin."""
     pending = open_fixes(row, chosen)
     if not pending:
         return False
     patch = None if target.result == Result.CHECKED else order_store.find(tx, target.order_id)
     if patch is not None:
-        if _is_for_next_run(tx, patch, row):
+        if _is_for_next_run(tx, patch, row, now):
             return False
         explained = explained | _undone_fixes(tx, patch, target)
     return pending > len(explained.difference(chosen.security))
 
 
-def _is_for_next_run(tx: Tx, patch: StoredOrder, row: UpkeepRow) -> bool:
+def _is_for_next_run(tx: Tx, patch: StoredOrder, row: UpkeepRow, now: datetime) -> bool:
     """Return whether a check has found a target's fixes only after its patch, and a schedule will install them."""
     if patch.finished_at is None or row.looked_at is None or parse_stamp(row.looked_at) <= patch.finished_at:
         return False
-    cover = tx.found(("cover", patch.team_id), lambda: schedule_cover.of_team(tx, patch.team_id))
-    return status_update.place(tx, patch) in cover.scheduled
+    return (row.guest_id or row.agent_id) in next_run.by_target(tx, patch.team_id, now)
 
 
 def _undone_fixes(tx: Tx, patch: StoredOrder, target: ReportTarget) -> set[str]:

@@ -1,5 +1,6 @@
 """The message that security updates wait."""
 
+import re
 from collections.abc import Iterator
 from datetime import datetime
 
@@ -39,7 +40,7 @@ def test_a_round_of_checks_makes_one_message_and_later_rounds_none(site: Site, n
     assert told(site, night, 40) == []
     assert told(site, night, 60) == ["Security updates are pending on 2 guests"]
     lines = site.queued()[0]["body"].splitlines()
-    assert lines == ["1 security fix: openssl 3.0.2", "On web1 (1), web2 (1)", "No schedule will install them."]
+    assert lines == ["1 security fix: openssl 3.0.2", "On web1 (1), web2 (1)", "No run is scheduled."]
     check(night, openssl="3.0.2")
     assert len(told(site, night, 2 * DAY)) == 1
 
@@ -49,3 +50,22 @@ def test_a_new_fix_is_announced_but_not_more_than_twice_a_day(site: Site, night:
         check(night, openssl=version)
         assert len(told(site, night, 100)) == messages
     assert len(told(site, night, DAY)) == 3
+
+
+@pytest.mark.parametrize(
+    ("fields", "wanted"),
+    [
+        ({}, ["Next run: TIME (web)"]),
+        ({"exclude": {"names": ["web2"]}}, ["Next run on web1: TIME (web)", "No run is scheduled on web2."]),
+        ({"select": {"names": ["db1"]}}, ["No run is scheduled."]),
+        ({"policy": {"mode": "dry-run"}}, ["No run is scheduled."]),
+        ({"policy": {"mode": "apply", "only": ["bash"]}}, ["Next run: TIME (web, which leaves some packages out)"]),
+    ],
+)
+def test_a_run_is_promised_only_to_its_targets(
+    site: Site, night: ScheduledFleet, fields: dict[str, object], wanted: list[str]
+) -> None:
+    night.add(**fields)
+    check(night, openssl="3.0.2")
+    told(site, night, 100)
+    assert re.sub(r"\w+ \d+ \w+, 03:00 UTC", "TIME", site.queued()[-1]["body"]).splitlines()[2:] == wanted

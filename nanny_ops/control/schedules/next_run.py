@@ -1,0 +1,43 @@
+"""When a schedule will next patch a host or guest."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.schedules import forecast
+from nanny_ops.control.schedules.store import schedule_store
+
+
+class PlannedRun(NamedTuple):
+    """The next run of a schedule; ``is_partial`` if it chooses among the packages, and so may leave a security fix."""
+
+    at: datetime
+    schedule: str
+    schedule_id: str
+    is_partial: bool
+
+
+def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[PlannedRun]]:
+    """Return the runs that install updates, the earliest first, by the id of a guest or of a host's agent.
+
+    A guest has none while it is excluded, or while it is stopped and no schedule starts it.
+    """
+    return tx.found(("next runs", team_id, now), lambda: _find(tx, team_id, now))
+
+
+def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
+    found = defaultdict[str, list[PlannedRun]](list)
+    for schedule in schedule_store.filter_by(tx, team_id=team_id):
+        request, policy = schedule.definition, schedule.definition.policy
+        if policy.mode != "apply" or schedule.next_at is None:
+            continue
+        is_partial = bool(policy.only or policy.exclude or policy.cves)
+        run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial)
+        for target in forecast.in_use(forecast.targets(tx, team_id, request), request):
+            machine = target.guest or target.agent
+            if machine and not left_alone.exclusion_of(target.guest, now):
+                found[machine.id].append(run)
+    return {key: sorted(runs) for key, runs in found.items()}
