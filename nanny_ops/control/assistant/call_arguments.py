@@ -17,6 +17,8 @@ from nanny_ops.protocol.assistant import ToolCall
 #: Arguments that select targets, and those that do so by a name.
 SELECTION = frozenset(Filter.model_fields) - {"limit"}
 NAMES = SELECTION - {"kind", "status", "exclude"}
+#: Arguments that hold a name of any kind.
+ALL_NAMES = NAMES | {"packages", "storages", "exclude"}
 PATCHING = ("patch_estimate", "patch_targets")
 UPDATE_TOOLS = ("pending_updates", "security_updates", "package_search", *PATCHING)
 MUTATING_TOOLS = ("patch_targets", "reboot_targets", "scan_targets")
@@ -78,7 +80,7 @@ def sort_words(clause: Clause, intent: Intent, calls: Sequence[ToolCall]) -> tup
     used = accounted_for(intent, taken, clause.text) - set(clause.unknown)
     copied = {*taken.get("packages", ()), *taken.get("when", "").split()}
     words = [word for word in clause.text.split() if not (word.isupper() or is_filler(word) or word in copied)]
-    lost = {"packages", "storages", "exclude", *NAMES} - taken.keys() - ({"targets"} if "nodes" in taken else set())
+    lost = ALL_NAMES - taken.keys() - ({"targets"} if "nodes" in taken else set())
     names = [name for key in sorted(lost) for name in clause.arguments.get(key, ()) if name not in used]
     left_out = [
         *(word for word in words if word not in used),

@@ -16,7 +16,7 @@ WORD = re.compile(r"[\w*]+(?:[-.:/+][\w*]+|-\*)*")
 #: A range of VMIDs.
 RANGE = r"\b(\d{3,9})(?: to | through | ?- ?|\.\.)(\d{3,9})\b"
 #: The replies to a request for a change that the grammar has not accepted.
-REFUSALS = ("change", "exclusion", "unsupported")
+REFUSALS = ("change", "exclusion", "undo", "unsupported")
 NEGATION = r"no|not|without|never|lack\w*|missing"
 _KEYWORD = r"(?<![\\a-z])[a-z]{2,}"
 _SUFFIX = re.compile(r"(?:s|es|d|ed|ing|ly|er|est)$")

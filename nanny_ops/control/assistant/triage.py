@@ -7,6 +7,7 @@ from typing import Any
 
 from nanny_ops.control.assistant import registry
 from nanny_ops.control.assistant.call_arguments import (
+    ALL_NAMES,
     MUTATING_TOOLS,
     NAMES,
     SELECTION,
@@ -19,7 +20,7 @@ from nanny_ops.control.assistant.change_request import ChangeRequest
 from nanny_ops.control.assistant.clause import MAX_QUESTION, Clause, Reader
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.follow_up import FollowUp
-from nanny_ops.control.assistant.intent import REFUSALS, REPLIES, Intent, is_filler, nearest, search
+from nanny_ops.control.assistant.intent import NEGATION, REFUSALS, REPLIES, Intent, is_filler, nearest, search
 from nanny_ops.control.assistant.run_state import RunState
 from nanny_ops.control.assistant.tool import join_first
 from nanny_ops.control.assistant.tools.cves import has_advisories
@@ -89,6 +90,9 @@ class _Planner:
         self.calls: list[ToolCall] = []
         self.notes: list[str] = []
         self.left_out: list[str] = []
+        #: The names in clauses that have got no call, and the notes that hold only beside a call.
+        self._unanswered: list[str] = []
+        self._caveats: list[str] = []
         self._view, self._state, self._reader = view, state, Reader(view)
         self._earlier = FollowUp(view, state.memory, self.calls)
         self._question = self._earlier.completed(state.question.strip())
@@ -105,8 +109,10 @@ class _Planner:
             self.calls += self._earlier.to_investigation(clauses[0], self._question)
         if len(clauses) == 1 and not self.calls:
             self.calls += self._earlier.repeated(clauses[0])
-        if self.calls:
-            return
+        if not self.calls:
+            self._plan_clauses(clauses, request)
+
+    def _plan_clauses(self, clauses: Sequence[Clause], request: ChangeRequest) -> None:
         for clause, following in zip(clauses, [*clauses[1:], Clause()], strict=False):
             is_list = following.joint in {"and", "or"} and not search("{asks}|{commands}", following.text)
             if is_list and not SELECTION & clause.arguments.keys():  # "CPU and memory of web1"
@@ -117,8 +123,32 @@ class _Planner:
                 self.notes.append(self._reply(clause, clause.intent.reply, request))
             else:
                 self._plan_clause(clause, clause.intent)
+        self._decline_if_distorted(clauses)
+        if self.calls:
+            self.notes += self._caveats
+        self._begin_with_story(clauses)
         if self.calls and len(self._question) > MAX_QUESTION:
             self.notes.append(f"Only the first {MAX_QUESTION} characters were read as the question.")
+
+    def _decline_if_distorted(self, clauses: Sequence[Clause]) -> None:
+        """Drop all calls if they lack a negation or a name, since they would answer another question."""
+        names = {name for clause in clauses for key in ALL_NAMES for name in clause.arguments.get(key, ())}
+        if self.calls:
+            taken = {name for call in self.calls for key in ALL_NAMES for name in call.arguments.get(key, ())}
+            self.left_out += [name for name in self._unanswered if name not in taken]
+        if any(word in names or search(f"{NEGATION}|except", word) for word in self.left_out):
+            self.calls.clear()
+
+    def _begin_with_story(self, clauses: Sequence[Clause]) -> None:
+        """Put the story of the named targets that need attention before the answer."""
+        questions = [one for one in clauses if one.intent is None or one.intent.reply in {"", "undo"}]
+        names = dict.fromkeys(name for clause in questions for name in clause.arguments.get("targets", ()))
+        named = [target for name in names for target in self._view.names.get(name.lower(), ())]
+        troubled = [target.ref for target in named if self._view.story_of(target).needs_attention]
+        if troubled:
+            score = 0.9 if self.calls or self.notes else 0.6  # a model may understand the rest
+            self.calls.insert(0, ToolCall(tool="failure_story", arguments={"targets": troubled}, score=score))
+            self.left_out = [word for word in self.left_out if word not in troubled]
 
     def _plan_clause(self, clause: Clause, intent: Intent) -> None:
         explain_unknown(self._view, intent.tools[-1], clause)
@@ -135,9 +165,10 @@ class _Planner:
         # Words that are left out may be the real subject, and a first word the verb of a request.
         outweighed = sum(not search("{period}", word) for word in left_out) >= len(used)
         if left_out and (intent.weak or outweighed or clause.text.split()[0] in left_out):
+            self._unanswered += [name for key in sorted(NAMES) for name in clause.arguments.get(key, ())]
             return
         if clause.advisories and intent.tools != ["cve_exposure"]:
-            self.notes.append(self._why_not_looked_up(clause, arguments))
+            self._caveats.append(self._why_not_looked_up(clause, arguments))
         self.calls += [replace(call, score=0.6) if left_out else call for call in calls if call not in self.calls]
 
     def _can_look_up(self, clause: Clause) -> bool:

@@ -8,8 +8,8 @@ from pydantic import Field
 
 from nanny_ops.control.assistant.fleet_view import FleetView
 from nanny_ops.control.assistant.store import assistant_store
-from nanny_ops.control.assistant.target_filter import Arguments, Filter, Name
-from nanny_ops.control.assistant.tool import Tool, count, join_first, minute
+from nanny_ops.control.assistant.target_filter import Arguments, Check, Filter, Name
+from nanny_ops.control.assistant.tool import Tool, Verdict, count, extend, join_first, minute, tally
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import task_store
@@ -17,6 +17,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.rollouts import view as rollout_view
+from nanny_ops.control.schedules import next_run
 from nanny_ops.control.schedules import view as schedule_view
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.assistant import ToolResult
@@ -220,6 +221,19 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     return ToolResult(summary=summary, rows=rows, sources=["/api/schedules", "/api/windows", "/api/rollouts"])
 
 
+def next_runs(view: FleetView, args: Check) -> ToolResult:
+    """List hosts and guests that a schedule will patch, with their next run."""
+    verdicts: list[Verdict] = []
+    for target in args.machines(view):
+        runs = next_run.by_target(view.tx, target.team_id, view.now).get(target.patch_id)
+        values = {"schedule": runs[0].schedule, "next_run": minute(runs[0].at)} if runs else {}
+        verdicts.append((target, bool(runs), {"status": target.status, **values}))
+    result = tally(verdicts, args, "are in a schedule", "are in no schedule that will run", "", "/api/schedules")
+    if all(is_scheduled for _, is_scheduled, _ in verdicts):
+        return result
+    return extend(result, "A schedule does not count for an excluded guest, or a stopped one that it does not start.")
+
+
 def last_report(view: FleetView, args: Arguments) -> ToolResult:
     """Show the report of the last patch run, as its mail has it."""
     del args
@@ -241,4 +255,5 @@ TOOLS = (
     Tool(recent_events, "reporting"),
     Tool(last_report, "reporting", "medium"),
     Tool(schedule_overview, "patching"),
+    Tool(next_runs, "patching"),
 )

@@ -1,4 +1,4 @@
-"""Results that are stored already: why a patch was rolled back, and whether a target is ready for the next release."""
+"""Results that are stored already: what a patch has broken, and whether a target is ready for the next release."""
 
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.assistant.store import assistant_store
@@ -22,6 +22,20 @@ from nanny_ops.protocol.verdict import TargetVerdict
 #: Targets whose result is told in sentences; all are in the rows.
 MAX_TOLD = 3
 _UNDONE = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
+
+
+def failure_story(view: FleetView, args: Filter) -> ToolResult:
+    """Tell the symptom, the suspected update and the next step of targets that need attention after a patch."""
+    targets = args.machines(view)
+    troubled = [target for target in targets if view.story_of(target).needs_attention]
+    told = []
+    for target in troubled[:MAX_TOLD]:
+        own = view.story_of(target)
+        told.append(" ".join([f"{target.ref}: {own.words}.", *(own.story.lines() if own.story else ())]))
+    if others := troubled[MAX_TOLD:]:
+        told.append(f"Also ask about {listed(others)}.")
+    summary = "\n\n".join(told) or f"No lasting failure of a patch is known for {listed(targets)}."
+    return ToolResult(summary=summary, sources=["/api/overview"])
 
 
 def rollback_cause(view: FleetView, args: Filter) -> ToolResult:
@@ -90,4 +104,4 @@ def _readiness(row: ReadinessRow) -> str:
     return " ".join([f"{row.name}{checked}: {row.summary}", *further])
 
 
-TOOLS = (Tool(rollback_cause, "patching"), Tool(release_readiness, "patching"))
+TOOLS = (Tool(failure_story, "patching"), Tool(rollback_cause, "patching"), Tool(release_readiness, "patching"))

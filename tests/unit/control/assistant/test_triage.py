@@ -111,6 +111,9 @@ async def test_a_question_gets_its_answer(known: Site, line: str) -> None:
         ("patch the guests that have a backup", "did not understand 'a backup'"),
         ("how full is local-zfs on pve2", "could not place 'local-zfs'"),
         ("how hot is the cpu in pve2", "could not place 'hot'"),
+        ("when is the next maintenance window of web1?", "could not place 'web1'"),
+        ("the export on web1 stopped working, was it an update?", "'web1'"),
+        ("which certificates do not expire?", "could not place 'not'"),
         ("flush the swap of pve1", "could not place 'flush'"),
         ("how do I update all my LXCs?", "patch all containers"),
         ("stop the investigation if it finds nothing", "could not place 'stop'"),
@@ -134,7 +137,6 @@ async def test_an_answer_says_how_the_question_was_read(known: Site) -> None:
     answer = await known.answer("how full is local-lvm on pve2?")
     assert "Read as: Show how full each storage is, fullest first (storages: local-lvm; targets: pve2)." in answer
     assert "Left out" not in answer
-    assert "Left out of the question: 'web1'." in await known.answer("when is the next maintenance window of web1?")
 
 
 async def test_the_seen_messages_of_the_benchmark_get_no_wrong_plan(
