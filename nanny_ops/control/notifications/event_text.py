@@ -346,8 +346,7 @@ def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) 
     where = f" on {names}" if names else ""
     if run is None:
         return f"No run is scheduled{where}."
-    limit = ", which leaves some packages out" if run.is_partial else ""
-    return f"Next run{where}: {wording.local(run.at, zone)} ({run.schedule}{limit})"
+    return f"Next run{where}: {wording.local(run.at, zone)} ({run.name})"
 
 
 def _downgrade(record: Record) -> Text:

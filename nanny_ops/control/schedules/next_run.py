@@ -7,17 +7,27 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.control.schedules import forecast
+from nanny_ops.control.schedules import forecast, work
 from nanny_ops.control.schedules.store import schedule_store
 
 
 class PlannedRun(NamedTuple):
-    """The next run of a schedule; ``is_partial`` if it chooses among the packages, and so may leave a security fix."""
+    """The next run of a schedule."""
 
     at: datetime
     schedule: str
     schedule_id: str
+    #: Whether it chooses among the packages, and so may leave a security fix.
     is_partial: bool
+    #: Whether it takes place only if an admin resumes or aborts the schedule's earlier run.
+    is_blocked: bool
+
+    @property
+    def name(self) -> str:
+        """Return the name of its schedule, with the reason why an update may stay pending."""
+        if self.is_blocked:
+            return f"{self.schedule}, if you resume or abort its last run"
+        return f"{self.schedule}, which leaves some packages out" if self.is_partial else self.schedule
 
 
 def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[PlannedRun]]:
@@ -35,7 +45,8 @@ def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
         if policy.mode != "apply" or schedule.next_at is None:
             continue
         is_partial = bool(policy.only or policy.exclude or policy.cves)
-        run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial)
+        is_blocked = work.blockage(tx, schedule) is not None
+        run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial, is_blocked)
         for target in forecast.in_use(forecast.targets(tx, team_id, request), request):
             machine = target.guest or target.agent
             if machine and not left_alone.exclusion_of(target.guest, now):

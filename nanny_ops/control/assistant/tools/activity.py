@@ -226,7 +226,7 @@ def next_runs(view: FleetView, args: Check) -> ToolResult:
     verdicts: list[Verdict] = []
     for target in args.machines(view):
         runs = next_run.by_target(view.tx, target.team_id, view.now).get(target.patch_id)
-        values = {"schedule": runs[0].schedule, "next_run": minute(runs[0].at)} if runs else {}
+        values = {"schedule": runs[0].name, "next_run": minute(runs[0].at)} if runs else {}
         verdicts.append((target, bool(runs), {"status": target.status, **values}))
     result = tally(verdicts, args, "are in a schedule", "are in no schedule that will run", "", "/api/schedules")
     if all(is_scheduled for _, is_scheduled, _ in verdicts):
