@@ -10,7 +10,7 @@ from nanny_ops.control.db.database import Database
 from nanny_ops.control.patching import announcement
 from tests.fakes.receiver import serve_hook
 from tests.unit.control.notifications.conftest import Site
-from tests.unit.control.schedules.site import DAY, ScheduledFleet
+from tests.unit.control.schedules.site import DAY, HOUR, ScheduledFleet
 
 
 @pytest.fixture
@@ -69,3 +69,13 @@ def test_a_run_is_promised_only_to_its_targets(
     check(night, openssl="3.0.2")
     told(site, night, 100)
     assert re.sub(r"\w+ \d+ \w+, 03:00 UTC", "TIME", site.queued()[-1]["body"]).splitlines()[2:] == wanted
+
+
+def test_a_run_that_waits_for_a_halted_one_says_so(site: Site, night: ScheduledFleet) -> None:
+    night.add()
+    night.run(HOUR + 10)
+    night.act(night.runs()[0].rollout_id, "halt")
+    night.run(3 * HOUR)
+    check(night, openssl="3.0.9")
+    told(site, night, 100)
+    assert "(web, if you resume or abort its last run)" in site.queued()[-1]["body"]
