@@ -23,8 +23,14 @@ done
 exit 0
 """
 #: Answers as ``systemctl is-active`` does. It runs no init script, since some of those ignore the argument "status".
+#: The table is empty if the only service has died, but also under an unknown init system; its files tell which.
 _SCRIPT_STATE = """
-table=$(script_services) && [ -n "$table" ] || exit
+table=$(script_services) || exit
+if [ -z "$table" ]; then
+    cd "${root:-}/" && [ -r proc/1/stat ] || exit
+    for file in "run/$1.pid" run/*/"$1.pid"; do [ ! -f "$file" ] || break; done
+    [ -f "$file" ] || exit
+fi
 printf '%s\\n' "$table" | NAME=$1 awk '$1 == "service" && $2 == ENVIRON["NAME"] { state = $3 }
     END { print (state == "" ? "stopped" : state); exit state !~ /^(running|done)$/ }'
 """

@@ -98,3 +98,16 @@ def test_the_probe_of_a_unit_needs_no_systemd(guest: Path) -> None:
     environ = {"root": str(guest), "PATH": path_for(["busybox"])}
     play.target.one = lambda argv: ended(127) if argv[0] == "systemctl" else run(argv, timeout=TIME_LIMIT, env=environ)
     assert [one.healthy for one in run_probes(play.context(), "before")] == [True, True, False, False, False]
+
+
+@pytest.mark.parametrize(("has_proc", "healthy"), [(True, False), (False, None)])
+def test_the_probe_sees_the_death_of_the_only_service(tmp_path: Path, has_proc: bool, healthy: bool | None) -> None:
+    (tmp_path / "run").mkdir()
+    (tmp_path / "run/shop.pid").write_text("90\n")
+    if has_proc:
+        (tmp_path / "proc/1").mkdir(parents=True)
+        (tmp_path / "proc/1/stat").write_text(f"1 (init) S 0{' 0' * 20}\n")
+    play = Play(tmp_path, Plan(probes=[Probe(kind="unit", unit=name) for name in ("shop", "under-runit")]))
+    environ = {"root": str(tmp_path), "PATH": path_for(["busybox"])}
+    play.target.one = lambda argv: ended(127) if argv[0] == "systemctl" else run(argv, timeout=TIME_LIMIT, env=environ)
+    assert [one.healthy for one in run_probes(play.context(), "before")] == [healthy, None]
