@@ -138,7 +138,6 @@ class _Course:
             failure_history.blame_downgraded(self._tx, self._machine.place, guilty, others)
         if "ended" in states.values():
             progress.guilty, progress.on_trial = progress.downgraded, []
-        has_looked = check.outcome in (*GOOD, Outcome.PARTIAL)
         if not progress.symptoms:
             progress.symptom = "ended"
             self._succeed("The symptom has ended." if progress.guilty else "The check shows no symptom.")
@@ -151,12 +150,22 @@ class _Course:
                 self._end(Outcome.PARTIAL, f"{restarts} {check_again}")
         elif progress.symptom == "stays":
             self._after_symptom_stays()
-        elif self._spec.search and has_looked and self._now < progress.changed_at + PATIENCE:
-            self._wait()
-        elif self._spec.search:
-            self._end(Outcome.UNKNOWN, f"{ending.not_known(check)} {ending.HOW_TO_GO_ON}")
         else:
-            self._succeed(f"{ending.not_known(check)} If a later check sees a failure, that is announced again.")
+            self._after_no_answer(check)
+
+    def _after_no_answer(self, check: StoredOrder) -> None:
+        progress = self._progress
+        unread = symptoms.unread_probe(self._tx, check, progress.symptoms)
+        has_looked = check.outcome in (*GOOD, Outcome.PARTIAL) and not unread
+        why, undo = ending.not_known(check, unread), ending.how_to_undo(self._machine, progress)
+        if not self._spec.search:
+            self._succeed(f"{why} If a later check sees a failure, that is announced again. {undo}".strip())
+        elif has_looked and self._now < progress.changed_at + PATIENCE:
+            self._wait()
+        elif unread:
+            self._end(Outcome.UNKNOWN, f"{why} {ending.choose_yourself(self._machine)} {undo}".strip())
+        else:
+            self._end(Outcome.UNKNOWN, f"{why} {ending.HOW_TO_GO_ON} {undo}".strip())
 
     def _after_symptom_stays(self) -> None:
         if not self._spec.search:

@@ -63,12 +63,28 @@ def until_reboot(machine: Machine, progress: Progress) -> str:
     return ""
 
 
-def not_known(check: StoredOrder) -> str:
+def not_known(check: StoredOrder, unread_probe: str) -> str:
     """Return why a check has shown neither the symptom nor its end."""
     start = "Whether the symptom has ended is not known yet"
+    if unread_probe:
+        return f"{start}: {unread_probe}"
     if check.outcome in (*GOOD, Outcome.PARTIAL):
         return f"{start}: the check has seen neither a failure nor a success since. Try the failing function."
     return f"{start}: the check has no result. {check.reason}".strip()
+
+
+def how_to_undo(machine: Machine, progress: Progress) -> str:
+    """Return the offer to install the updates again whose downgrade no check could judge; empty without any."""
+    if not progress.on_trial:
+        return ""
+    again = downgrade_offer.reinstall_command(machine.named, progress.on_trial, is_excluded=machine.is_excluded)
+    is_fix = any(package.security for one in progress.on_trial for package in one.packages)
+    return f"If the downgrade has not helped, '{again}' installs the {'security fix' if is_fix else 'update'} again."
+
+
+def choose_yourself(machine: Machine) -> str:
+    """Return the next step if a search cannot see the symptom."""
+    return f"Choose the update yourself; '{downgrade_offer.command(machine.named)}' lists them."
 
 
 def stays(machine: Machine, progress: Progress) -> str:

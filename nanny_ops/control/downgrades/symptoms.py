@@ -20,6 +20,7 @@ from nanny_ops.control.patching.failure.known_regression import ERROR_LINE
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
+from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.patch_report import PatchReport, restored
 from nanny_ops.protocol.regression import Regression, RegressionCheck, RegressionOrder
 from nanny_ops.protocol.text.clock import parse_reported
@@ -85,6 +86,16 @@ def read(
     elif report.losses() or found[PROBES] == "stays":
         found[DAMAGE] = "stays"
     return {key: found.get(key, "unknown") for key in wanted}
+
+
+def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
+    """Return a clause on a probe without a result, if only probes can show these symptoms; no client changes that."""
+    if not set(wanted) <= {DAMAGE, PROBES}:
+        return ""
+    probes = restored(patch_store.report_of(tx, check.id) or {}).probes
+    # After the loss of its baseline, "services" has no result and can still show a repair.
+    unread = [one for one in probes if one.healthy is None and one.name != SERVICES]
+    return f"the probe {unread[0].name} has no result. {unread[0].reason}".strip() if unread else ""
 
 
 def _of_regression(symptom: Regression, changed_at: datetime, read_at: datetime) -> SymptomState:
