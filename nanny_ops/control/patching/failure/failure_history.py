@@ -438,7 +438,7 @@ def record_undone(tx: Tx, order: StoredOrder, versions: Collection[Version], now
         downgraded = set(own.downgraded).intersection(own.undone).difference(versions)
         if patch_downgrade.is_downgrade(order):
             downgraded.update(versions)
-        own = replace(own, downgraded=sorted(downgraded))
+        own = replace(own, downgraded=sorted(downgraded), allowed=[one for one in own.allowed if one not in versions])
         put(tx, status, replace(own, name=name_of(tx, order), undone=sorted({*own.undone, *versions}), undone_at=now))
 
 

@@ -26,6 +26,7 @@ def for_all(tx: Tx, team_id: str, versions: Sequence[Version], undone_on: Place 
     """Plan the end of a suspicion, or else of the holds on ``undone_on``; a new failure holds the versions again.
 
     Each other target on which an admin has undone a version keeps that hold, but only for itself.
+    The hold on ``undone_on`` also stands for that target's own suspicion, which goes on to count for the others.
     """
     changes = []
     for place, before in failure_history.of_team(tx, team_id).items():
@@ -34,7 +35,10 @@ def for_all(tx: Tx, team_id: str, versions: Sequence[Version], undone_on: Place 
             own = replace(own.releasing(versions), regressions=[one.releasing(versions) for one in own.regressions])
         undone = [one for one in own.undone if place != undone_on or one not in versions]
         here_only = [one for one in undone if one in versions or one in own.undone_here_only]
-        changes.append(Change(place, before, replace(own, undone=undone, undone_here_only=here_only)))
+        own = replace(own, undone=undone, undone_here_only=here_only)
+        if place == undone_on:
+            own = replace(own, allowed=[*own.allowed, *(one for one in versions if one in own.suspects)])
+        changes.append(Change(place, before, own))
     return [change for change in changes if change.after != change.before]
 
 
