@@ -114,6 +114,14 @@ class Story:
         """Return all lines but the next step."""
         return [*self.headlines(), *self.notes]
 
+    def main_facts(self) -> list[str]:
+        """Return the facts for an overview: of a brief story only the summary, and the symptom that it is about."""
+        if not self.is_brief:
+            return self.facts()
+        if not self.symptom or self.is_restored:
+            return [self.summary]
+        return [f"Symptom: {self.symptom.splitlines()[0]}", self.summary]
+
     def lines(self) -> list[str]:
         """Return the whole story, which ends with the next step."""
         return [*self.facts(), self.next_step] if self.next_step else self.facts()

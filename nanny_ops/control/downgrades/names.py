@@ -95,7 +95,7 @@ def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present
 
     A playbook's harmful version also becomes an old one, by its correction. Only a downgrade tells the two apart.
     """
-    replaced = next((one for one in _packages(machine.updates, name) if one.old_version == version), None)
+    replaced = next((one for one in _packages(machine.updates, name) if version in _spellings(one.old_version)), None)
     was_downgraded = _was_downgraded(tx, machine, name, version)
     start = f"{name}={version} changes nothing, since NAME=VERSION names the version to remove."
     if replaced is None:
@@ -106,8 +106,13 @@ def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present
     return [text]
 
 
+def _spellings(version: str) -> set[str]:
+    """Return a version as people type it: also without its epoch or its Debian revision."""
+    return {form for text in (version, version.split(":", 1)[-1]) for form in (text, text.rsplit("-", 1)[0])}
+
+
 def _how_to_name(name: str, package: ReplacedPackage) -> str:
-    return f"To name the update from {package.old_version}, write {name}={package.version}, or {name} alone."
+    return f"To go back to {package.old_version}, write {name}={package.version}, or {name} alone."
 
 
 def _was_downgraded(tx: Tx, machine: Machine, name: str, version: str) -> bool:

@@ -21,7 +21,8 @@ def objections(
         patches = counted(own.in_a_row, "patch was", "patches were")
         yield Objection(Rule.NEEDS_REPAIR, f"Its last {patches} rolled back.")
     elif condition.needs_repair_check(own):
-        yield Objection(Rule.NEEDS_REPAIR, f"It needs attention since its patch of {own.broken_at:%Y-%m-%d}.")
+        kind = "guest" if machine.guest else "host"
+        yield Objection(Rule.NEEDS_REPAIR, f"The {kind} needs attention since its patch of {own.broken_at:%Y-%m-%d}.")
     if not histories:
         return
     for service, partner in fleet.partners(machine):

@@ -152,7 +152,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
         title=f"{machine.name}: {own.words}"
         if own.state in {"given_up", "unknown"}
         else f"{machine.name} {today.words}",
-        lines=[wording.line(line, wording.LONG_LINE) for line in ([told.summary] if told.is_brief else told.facts())],
+        lines=[wording.line(line, wording.LONG_LINE) for line in told.main_facts()],
         advice=told.next_step,
         path=machine.path,
         at=today.failed_at,

@@ -51,7 +51,7 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import left_broken, next_steps, withholding
+from nanny_ops.control.patching.failure import left_broken, next_steps, patch_story, withholding
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
@@ -209,6 +209,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
         advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
+        advice += patch_story.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
         if _has_guessed_wrong(order, report):
             advice = ["The system of this VM was unknown, and has now been read. Order again to use its own script."]

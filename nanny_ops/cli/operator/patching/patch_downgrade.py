@@ -111,7 +111,7 @@ def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
 def _row(update: DowngradeChoice) -> dict[str, str]:
     details = []
     if update.is_suspect:
-        details.append("Likely cause." if update.is_likely else "Possible cause.")
+        details.append("Main suspect." if update.is_likely else "Suspect.")
     if update.security:
         details.append(f"Fixes {counted(len(update.cves), 'CVE')}." if update.cves else "Security fix.")
     return {

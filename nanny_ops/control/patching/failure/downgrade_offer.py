@@ -189,7 +189,7 @@ def _of_suspect(update: RecentUpdate, target: _Target) -> Offer:
     fix = " That removes a security fix." if any(one.security for one in update.packages) else ""
     if refusal is None:
         line = target.command(update.source)
-        return Offer(f"To take the update back and keep all data, run '{line}'.{fix}", line)
+        return Offer(f"To take the update of {update.source} back and keep all data, run '{line}'.{fix}", line)
     if refusal.code == "vendor":
         risk = f"The update of {update.source} counts as a vendor's release, and may have migrated its data."
         if target.is_host:

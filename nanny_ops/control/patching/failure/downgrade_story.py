@@ -45,7 +45,7 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
         return further
     if services := downgrade_effect.waiting(status, done):
         return _not_in_effect(done, services, place, named)
-    state = f"No check has shown it working since the downgrade of {_sources(done)}."
+    state = f"No check has shown a repair since the downgrade of {_sources(done)}."
     if any(one.waits_for for one in done):  # no check has followed the restart
         return Offer(f"To check it, run 'nanny-ops patch {named} --dry-run'.", state=state)
     found = _in_vain(tx, status, state, done, named, further)
@@ -56,7 +56,8 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
 def reinstall_step(named: str, updates: Sequence[RecentUpdate], *, is_excluded: bool) -> str:
     """Return the offer to undo a downgrade that has not helped, with the security fixes that are missing."""
     command = downgrade_offer.reinstall_command(named, updates, is_excluded=is_excluded)
-    step = f"To install the update again and end its hold, run '{command}'."
+    names = join_names(dict.fromkeys(one.source for one in updates))
+    step = f"To install the update of {names} again and end its hold, run '{command}'."
     if fixes := [one.source for one in updates if any(package.security for package in one.packages)]:
         return f"A security fix of {join_names(fixes)} is missing now. {step}"
     if any(package.security is None for one in updates for package in one.packages):

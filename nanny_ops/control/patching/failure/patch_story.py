@@ -75,6 +75,16 @@ def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: st
     return replace(told, notes=[*told.notes, *verdict.further()], next_step=remedy)
 
 
+def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return today's offer of a downgrade, if the target still needs repair after this patch."""
+    if verdict.level not in DOWN:
+        return []
+    today = story.at(tx, patch.team_id, status_update.place(tx, patch))
+    if not (today.story and today.story.order_id == patch.id and today.condition.may_be_broken):
+        return []
+    return [text for text in (today.offer.state, today.offer.text) if text]
+
+
 def after_rollback(tx: Tx, patch: StoredOrder) -> str:
     """Return the start of a sentence on a guest whose verdict says that its rollback has succeeded."""
     return health.AS_BEFORE if health.was_checked(_report_of(tx, patch)) else "It is back at its snapshot"

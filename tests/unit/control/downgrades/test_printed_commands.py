@@ -429,3 +429,54 @@ def test_a_wrapped_text_keeps_its_commands(admin: Admin) -> None:
     text = f"{admin.node.story().next_step} To release it, run: nanny-ops hold remove 'nginx 2' --guest 100"
     for wrapped in (printed_command.wrap(text, 30), "\n".join(layout.fold(text, 30))):
         assert all(line in wrapped for line in map("".join, COMMAND.findall(text)))
+
+
+def test_a_patch_that_leaves_its_guest_broken_offers_the_downgrade_before_the_rollback(admin: Admin) -> None:
+    admin.node.breaks_at_night, admin.node.guilty = True, "nginx"
+    output = typed("patch web1 --rollback never --yes").output
+    assert output.index("patch downgrade") < output.index("snapshot rollback")
+    admin.follow(output, "downgrade")
+    assert (admin.old, admin.state) == ("nginx", "works")
+    assert "patch downgrade" not in admin.follow(output, "patch show").output
+
+
+def test_one_release_frees_a_suspect_that_was_downgraded(admin: Admin) -> None:
+    node = admin.node
+    node.breaks_at_night = True
+    node.monday("nginx")
+    node.downgrade("nginx")
+    assert "still held" not in typed("hold remove nginx").output
+    node.breaks_at_night, node.guilty = False, ""
+    node.patch()
+    assert admin.old == ""
+
+
+def test_a_probe_without_a_result_ends_a_search_and_the_fix_is_offered_back(admin: Admin) -> None:
+    node = admin.node
+    node.breaks_at_night = True
+    node.monday("nginx")
+    unread = {"name": "unit nginx", "stage": "before", "healthy": None, "reason": "No answer."}
+    admin.monkeypatch.setattr(node, "_look", lambda _: {"probes": [unread]})
+    result = node.downgrade("openssl")["reason"]
+    assert "the probe unit nginx has no result. No answer." in result
+    assert node.downgrade(search=True)["outcome"] == "unknown"
+    typed(next(line for line, _ in COMMAND.findall(result) if "--include-held" in line), "y\ny\n")
+    assert admin.old == ""
+
+
+def test_the_overview_names_the_symptom_and_the_update_of_each_command(admin: Admin) -> None:
+    admin.node.breaks_at_night = True
+    admin.node.monday("nginx")
+    assert "The guest needs attention" in typed("patch downgrade web1 openssl --yes").output
+    pattern = "Symptom: nginx has failed.*update of openssl again.*update of nginx back"
+    assert re.search(pattern, admin.node.http.get("/api/overview").text)
+
+
+@pytest.mark.parametrize("version", ["1.4", "1.4-1", "2:1.4"])
+def test_the_old_version_is_also_known_without_its_epoch_or_revision(admin: Admin, version: str) -> None:
+    node = admin.node
+    node.monday()
+    update = node.recent["nginx"]
+    node.recent["nginx"] = replace(update, packages=[replace(update.packages[0], old_version="2:1.4-1")])
+    node.check()
+    assert "To go back to 2:1.4-1, write nginx=2" in node.plan(f"nginx={version}")["refusal"]
