@@ -14,6 +14,7 @@ from nanny_ops.cli.operator.patching import order
 from nanny_ops.cli.operator.support import credential
 from nanny_ops.control.db.tables.proxmox import guests
 from tests.support.tree import ROOT
+from tests.support.typed_command import said
 
 Type = Callable[..., list[str]]
 
@@ -45,7 +46,7 @@ def typed(fleet: TestClient, order_command: object, monkeypatch: pytest.MonkeyPa
 def test_a_hold_is_added_listed_and_removed(typed: Type) -> None:
     _, listed, _ = typed("patching.md", "Hold a package")
     assert "frozen until the release" in listed
-    assert "postgresql" not in typed("after-a-failure.md", "2. See what is held back")[0]
+    assert "postgresql" not in said("hold list")
 
 
 def test_the_preview_of_many_guests_places_no_order(typed: Type, fleet: TestClient) -> None:

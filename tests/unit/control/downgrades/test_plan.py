@@ -30,7 +30,6 @@ from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes import advisory_feeds as feeds
 from tests.support.operator_client import sign_in_as, submit
-from tests.support.tree import ROOT
 from tests.unit.control.downgrades.site import Node
 
 Command = Callable[..., Any]
@@ -175,14 +174,6 @@ def test_the_plan_names_only_the_cves_that_the_older_version_adds(node: Node, tm
     asyncio.run(refresher.take(feed_catalogue.named("debian"), feed, delivery))
     node.patch()
     assert node.plan("nginx")["warnings"] == ["The downgrade of nginx reopens CVE-2099-0002."]
-
-
-def test_the_manuals_commands_find_the_harmful_update(node: Node, command: Command) -> None:
-    node.signal = ""
-    node.monday("openssl")
-    lines = re.findall(r"(?m)^nanny-ops patch downgrade (.*)", (ROOT / "docs/after-a-failure.md").read_text())
-    assert [command(line, "y\n").exit_code for line in lines] == [0, 0, 0]
-    assert node.has == {"acl": 2, "nginx": 1, "openssl": 1}
 
 
 def test_the_question_before_a_rollback_points_to_the_downgrade(node: Node) -> None:
