@@ -144,7 +144,7 @@ def extended(
     if earlier is not None and own and not patch.has_updates:
         earlier = replace(earlier, downgrades=[*earlier.downgrades, (patch.began, patch.ended)][-MAX_ENTRIES:])
         earlier = replace(earlier, good_days=replace(earlier.good_days, faults=faults.of(earlier, patch.ended)))
-        return changes.noted(earlier, found, own)
+        return changes.noted(earlier, _dated_by(found, patch, own), own)
     known_faults = faults.of(earlier, patch.began) if earlier else []
     days = GoodDays(patch_id=patch.id, began=patch.began, ended=patch.ended, log_sizes=before.logs, faults=known_faults)
     days = events.with_events(days, faults.out_of_history(_counted_before(context), known_faults))
@@ -187,6 +187,12 @@ def _with_packages(
     users = uses.by_service(used[0], [one.name for one in patch.updates]) if used else []
     sourced = [replace(one, source=found.sources.get(changes.bare(one.name), "")) for one in patch.updates]
     return replace(patch, versions=versions, users=users, updates=sourced), found
+
+
+def _dated_by(found: changes.Changes, patch: ObservedPatch, own: set[str]) -> changes.Changes:
+    """Return the changes with a downgrade's packages dated within it, or earlier failures would seem to outlast it."""
+    misdated = [name for name in own if not patch.began <= found.installed_at.get(name, 0) <= patch.ended]
+    return replace(found, installed_at=found.installed_at | dict.fromkeys(misdated, patch.ended))
 
 
 def _without(found: changes.Changes, patch: ObservedPatch) -> changes.Changes:

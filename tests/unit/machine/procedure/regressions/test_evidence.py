@@ -8,7 +8,7 @@ from nanny_ops.machine.procedure.health.uses import Use
 from nanny_ops.machine.procedure.regressions import faults, ledger, used_updates
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.protocol.patch_report import SavedEvidence
-from nanny_ops.protocol.regression import FAILS, UNUSED
+from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
 
 NO_NAS = "curl: (7) Failed to connect to nas port 8080 after 0 ms: Couldn't connect to server"
@@ -210,6 +210,18 @@ def test_only_a_downgrade_convicts_a_suspect(guest: Guest, action: str, version:
     guest.run_job(works=True)
     found = guest.judged(JOB)
     assert [one.name for one in found.likely] == [one.name for one in found.held] == likely
+
+
+@pytest.mark.parametrize(("signal", "state"), [("job", UNUSED), ("error_line", ENDED)])
+def test_earlier_failures_do_not_outlast_a_downgrade_that_the_guest_misdates(
+    guest: Guest, signal: str, state: str
+) -> None:
+    guest.edits, guest.logged = [f"installed {guest.now() - DAY} tool"], (signal, JOB, "", JOB)
+    for _ in range(5):
+        guest.run_job(works=False)
+    assert [one.state for one in guest.check().regressions] == [FAILS]
+    guest.patch("downgrade", tool="1")
+    assert [one.state for one in guest.check().regressions] == [state]
 
 
 def test_a_downgrade_clears_nothing_until_its_service_is_restarted(guest: Guest) -> None:
