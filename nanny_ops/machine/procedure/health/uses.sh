@@ -140,9 +140,9 @@ files() {
 with_dpkg() {
     {
         cat
-        find /var/lib/dpkg/info -name '*.list' \( -newerct "@$since" -printf '- new %p\n' -o -printf '- old %p\n' \)
+        find /var/lib/dpkg/info -name '*.list' -exec stat -c '- %Z %n' {} +
         dpkg-query -W -f='- needs ${Package} x${Essential} ${Depends}, ${Pre-Depends}\n- gives ${Package} - ${Provides}\n' | sed 's/([^)]*)//g; s/:any//g; s/[,|]/ /g'
-    } | awk '
+    } | awk -v since="$since" '
         function merged(path) { return substr(path, 1, 5) == "/usr/" ? substr(path, 5) : path }
         function add(user, why, name) {
             if ((user, why, name) in told) return
@@ -153,7 +153,7 @@ with_dpkg() {
         $2 == "gives" { for (i = 5; i <= NF; i++) needs[$i] = needs[$i] " " $3; next }
         {
             name = $3; sub(/.*\//, "", name); sub(/(:.*)?\.list$/, "", name)
-            if ($2 == "new") is_new[name]
+            if ($2 >= since) is_new[name]
             while ((getline path <$3) > 0) if (merged(path) in owner) owner[merged(path)] = name
             close($3)
         }
