@@ -15,6 +15,7 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
+from nanny_ops.protocol.updater import is_application
 
 #: Its key in a patch status.
 KEY = "pins"
@@ -39,7 +40,9 @@ def wanted(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> list[str]:
     shared = [one for one in suspects.versions if one[0] in names and one not in suspects.held_once]
     on_trial = {*own.search.blamed, *own.search.pool}.difference(own.held, own.allowed)
     versions = {*suspects.on(place, [*own.held, *shared]), *on_trial}
-    return sorted(filter(is_exact, (as_pin(*version) for version in versions)))[:MAX_PINS]
+    # The name of an application would pass for a package with an architecture.
+    pins = (as_pin(name, version) for name, version in versions if not is_application(name))
+    return sorted(filter(is_exact, pins))[:MAX_PINS]
 
 
 def are_due(status: Upkeep | None, spec: PatchSpec) -> bool:
