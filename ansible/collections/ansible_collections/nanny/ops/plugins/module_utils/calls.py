@@ -150,7 +150,10 @@ CALLS = {
     "patch stderr": _get("/api/patches/{operation_id}/stderr", "offset"),
     "place release upgrade": _post("/api/release-upgrades", *PLACE, *RELEASE_UPGRADE, reads=_PATCH),
     "plan downgrade": _post(
-        "/api/downgrades/plan", *PLACE, *DOWNGRADE, reads=("updates", "chosen", "symptoms", "warnings", "refusal")
+        "/api/downgrades/plan",
+        *PLACE,
+        *DOWNGRADE,
+        reads=("updates", "chosen", "symptoms", "warnings", "notes", "refusal"),
     ),
     "place downgrade": _post("/api/downgrades", *PLACE, *DOWNGRADE, reads=("id",)),
     "downgrade": _get("/api/downgrades/{order_id}", reads=("status", "outcome", "reason", "changed", "downgraded")),

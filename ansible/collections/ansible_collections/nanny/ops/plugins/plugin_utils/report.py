@@ -37,6 +37,7 @@ AGENT_FIELDS = {
     "discarded_seconds": None,
     "intake": None,
     "watch": None,
+    "pins": None,
     "unreadable": None,
     "appliance": "",
     "pending_changes": [],
