@@ -125,7 +125,6 @@ EVERYDAY: dict[str, dict[str, str]] = {
     },
     "Diagnose": {
         "investigate GUEST": "Find the cause of a problem.",
-        "ask TEXT": "Ask a question about the fleet.",
     },
     "Set up": {
         "join": "Print the command that joins a node.",
