@@ -18,6 +18,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import PackageChange
 from nanny_ops.protocol.patch_report import INSTALLATION
 from nanny_ops.protocol.pins import MAX_PINS, as_pin
+from nanny_ops.protocol.text.plural import counted
 
 #: The line by which a script says that it reports the pin file, and does not obey it.
 MARK = b"\n# nanny-ops: pins\n"
@@ -52,7 +53,8 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
                 context.notes.append(pin_file.failure(error))
     undone = set(installed).intersection(pins or ())
     if facts.rolled_back and len(undone) > 1:  # the list of holds has only the suspects among them
-        context.notes.append(f"Until its next patch, its own apt skips all {len(undone)} updates that were undone.")
+        updates = counted(len(undone), "update")
+        context.notes.append(f"Until its next patch, its own apt skips all {updates} that were undone.")
     context.journal.note_in_memory(pins=pins)
     record = Record(context.directory.parent, context.job.vmid)
     try:
