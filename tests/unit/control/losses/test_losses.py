@@ -117,7 +117,9 @@ def test_an_undo_says_what_it_changes(site: Site, line: str, change: str) -> Non
     assert site.named[0].text.partition(". ")[2] == change
 
 
-def test_no_undo_is_promised_if_the_copy_was_not_kept(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_undo_is_promised_if_the_copy_was_not_kept(
+    site: Site, unknown_losses: list[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     def fail(*_: object) -> None:
         raise Unavailable("The disk is full.")
 
@@ -125,6 +127,7 @@ def test_no_undo_is_promised_if_the_copy_was_not_kept(site: Site, monkeypatch: p
     monkeypatch.setattr(copies, "keep", fail)
     assert "To undo" not in site.must("notification remove me").stderr
     assert site.named[-1].code == "unknown"
+    assert "The disk is full" in unknown_losses.pop()
 
 
 def test_the_console_keeps_the_copy_after_the_yes(site: Site, console: TestClient) -> None:
