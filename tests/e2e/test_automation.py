@@ -190,3 +190,13 @@ def test_the_installed_night_undoes_a_blank_page_and_fails_if_a_security_fix_is_
     assert code == 2, printed
     assert "web1" in printed
     assert site.page() == CONTENT
+
+
+def test_the_request_of_the_readme_starts_a_careful_run(site: Site) -> None:
+    need_program("curl")
+    (line,) = re.findall(r"(?m)^\$ (.*curl .*)", (ROOT / "README.md").read_text())
+    code, printed = site.run(f". ~/.nanny-env && {line}")
+    assert code == 0, printed
+    run = json.loads(printed)
+    assert run["request"]["policy"]["protect"] == "prefer-snapshot"
+    site.stage.post(f"/api/rollouts/{run['id']}/abort", {})

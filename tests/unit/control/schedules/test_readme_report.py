@@ -45,8 +45,8 @@ class Fleet(ScheduledFleet):
 
 
 def play(fleet: Fleet) -> WorkReport:
-    fleet.add_cluster("home", ["pve1"], {"wiki": "", "shop": "prod"})
-    wiki, shop = fleet.machines["wiki"], fleet.machines["shop"]
+    fleet.add_cluster("home", ["pve1"], {"wiki": "", "web1": "prod"})
+    wiki, shop = fleet.machines["wiki"], fleet.machines["web1"]
     wiki.packages = {"openssl": "3.0.17-1", "tzdata": "2025b-1"}
     wiki.reported = {"restarted": ["nginx.service"], "watch": Watch(result="healthy")}
     wiki.probed = {"watch": Watch(result="healthy")}
@@ -75,7 +75,7 @@ def test_the_readme_shows_the_report_as_the_command_prints_it(
     database: Database, now: datetime, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     report = play(Fleet(database, now - timedelta(hours=1)))
-    assert {target.name: target.result for target in report.targets} == {"wiki": "patched", "shop": "patched"}
+    assert {target.name: target.result for target in report.targets} == {"wiki": "patched", "web1": "patched"}
     client = SimpleNamespace(url="https://ops.example.com:8443", reports=lambda _: [report], report=lambda _: report)
     monkeypatch.setattr(report_command, "connect", lambda: nullcontext(client))
     printed = UUID.sub("...", CliRunner().invoke(report_command.app, [], catch_exceptions=False).stdout)
