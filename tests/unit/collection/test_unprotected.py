@@ -35,7 +35,7 @@ def test_a_rollout_warns_and_succeeds(count: int) -> None:
 def test_order_and_rollout_warn_if_no_protection_is_asked_for(given: dict[str, str], warns: bool) -> None:
     params = dict.fromkeys([*order.SPEC, *rollout.SPEC]) | {"mode": "apply"} | given
     module = Mock(params=params, check_mode=False)
-    order._place_patch(module, Mock(), "a1")
+    order._place_patch(module, Mock(), {"agent_id": "a1"})
     rollout._start(module, Mock(), None, rollout.request_of(params))
     said = [call.args[0].startswith(careful.NO_PROTECTION) for call in module.warn.call_args_list]
     assert said == ([True, True] if warns else [])
