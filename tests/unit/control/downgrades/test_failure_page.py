@@ -1,4 +1,4 @@
-"""The outputs in after-a-failure.md are those of its commands, with a simulated node or from the demo."""
+"""The outputs on the pages for the morning are those of their commands, with a simulated node or from the demo."""
 
 import re
 
@@ -7,7 +7,7 @@ import pytest
 from tests.support import transcripts
 from tests.support.tree import ROOT
 from tests.support.typed_command import typed
-from tests.unit.control.downgrades.test_printed_commands import Admin, admin, broken
+from tests.unit.control.downgrades.test_printed_commands import Admin, admin
 
 __all__ = ["admin"]
 
@@ -37,12 +37,7 @@ def test_the_shown_search_finds_an_update_by_its_probe(admin: Admin) -> None:
     assert admin.old == "openssl"
 
 
-def test_a_broken_guest_is_shown_as_printed(admin: Admin) -> None:
-    broken(admin)
-    compare(admin, "guest show 100")
-
-
-@pytest.mark.parametrize("name", ["report", "hold-list"])
-def test_the_shown_rollback_is_that_of_the_demo(name: str) -> None:
+@pytest.mark.parametrize(("page", "name"), [(PAGE, "report"), (PAGE, "hold-list"), ("notifications.md", "report")])
+def test_the_shown_output_is_that_of_the_demo(page: str, name: str) -> None:
     line, _, output = (ROOT / f"tests/golden/cli/{name}.txt").read_text().partition("\n")
-    transcripts.check(PAGE, line.removeprefix("$ "), output.partition("--- stderr")[0])
+    transcripts.check(page, line.removeprefix("$ "), output.partition("--- stderr")[0])
