@@ -99,7 +99,7 @@ def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mai
         ("The likely update is php8.2-fpm 8.2.1, since nginx names it.", "php8.2-fpm"),
         ("The likely update is among app 1.1, zlib1g 2 and 3 more.", "app zlib1g"),
         ("web1 has a regression, likely from tzdata\nIts patch passed.", "tzdata"),
-        ("The cause is app 1.1 and libc6 2.36, proven by tries on the guest.", "app libc6"),
+        ("The cause is app 1.1 and libc6 2.36, proven by tests on the guest.", "app libc6"),
         ("Suspect: app 1.1 (likely: it owns the failing service). As likely: cron, at.", "app cron at"),
         ("Run 'nanny-ops patch downgrade\nweb1 openssl --allow-vendor'.", "openssl"),
         ("Suspect: app 1.1 (a guess). As likely: cron.", ""),

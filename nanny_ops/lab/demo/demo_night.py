@@ -1,4 +1,4 @@
-"""The demo's story, one run of a schedule: two guests are rolled back, and then get all but the guilty update."""
+"""The demo's story, one run of a schedule: two guests are rolled back, and then get all but the faulty update."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -73,9 +73,9 @@ def _news(target: RolloutTarget) -> Iterator[str]:
     guest = f"  {target.name} on {target.node}"
     search = target.verdict.search if target.verdict else None
     if search:
-        yield f"{guest}: broken by its patch and rolled back; searching for the guilty update"
+        yield f"{guest}: broken by its patch and rolled back; searching for the faulty update"
     if target.state == "succeeded":
-        yield f"{guest}: patched, without the guilty update" if search and search.held else f"{guest}: patched"
+        yield f"{guest}: patched, without the faulty update" if search and search.held else f"{guest}: patched"
     elif target.state not in ("pending", "running"):
         yield f"{guest}: {target.state}. {target.reason}"
 
@@ -92,6 +92,6 @@ def _check(stage: Stage, lab: Lab) -> None:
             raise MachineError(f"The patch of {guest.name} should have ended as ok, not as {outcome}.")
         search = target["verdict"]["search"] or {"held": []}
         if len(search["held"]) != (1 if guest.vmid in (WEB, DB) else 0):
-            raise MachineError(f"Only a guilty update should be held on {guest.name}, not {search['held']}.")
+            raise MachineError(f"Only a faulty update should be held on {guest.name}, not {search['held']}.")
     if not demo_applications.is_as_told(lab):
         raise MachineError("One application should have been updated, and the other brought back with its data.")

@@ -39,8 +39,8 @@ def suggestions(lab: Lab) -> str:
     """Return the commands to try, each with what it shows."""
     commands = {
         "status": "what needs attention",
-        "hold list": "the three guilty updates, which patches now leave out",
-        f"schedule run {SCHEDULE} --watch": "runs the night again; the guilty updates stay held",
+        "hold list": "the three faulty updates, which patches now leave out",
+        f"schedule run {SCHEDULE} --watch": "runs the night again; the faulty updates stay held",
         f"hold remove {demo_shop.NEW.name}": "releases that update, so that the next patch breaks db1 again",
         f"patch {WEB} --yes": "installs an update that has appeared since the night",
         "cve list": "the CVE that is still open",

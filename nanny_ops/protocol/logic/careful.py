@@ -53,7 +53,7 @@ WORDS = {
     "halt_on": "the halt for a degraded guest",
     "after_failure": "going on after a failure",
     "recheck_minutes": "the recheck before the report",
-    "max_rollbacks": "the search for a guilty update in the same night",
+    "max_rollbacks": "the search for a faulty update in the same night",
     "remove_snapshots": "the removal of patches' snapshots that keep a working guest from moving",
     **{name: DECLARED[name].careful for name in SCHEDULE_POLICY},
 }

@@ -400,7 +400,7 @@ def _after_failure(plan: RolloutPlan) -> Iterator[str]:
     yield from _held_back(_targets(plan))
     if plan.request.tries_on_guest:
         yield (
-            "After a rollback the same run installs the other updates, and searches for the guilty one: with at most "
+            "After a rollback the same run installs the other updates, and searches for the faulty one: with at most "
             f"{counted(plan.request.max_rollbacks, 'rollback')} of a guest, which each discard its latest writes."
         )
     elif plan.request.continues:

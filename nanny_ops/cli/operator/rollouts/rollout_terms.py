@@ -82,7 +82,7 @@ class Terms(patch_run.RawOptions):
         typer.Option(
             min=1,
             max=MAX_ROLLBACKS,
-            help="Rollbacks of a guest while a run searches for the guilty update; needs --after-failure continue.",
+            help="Rollbacks of a guest while a run searches for the faulty update; needs --after-failure continue.",
             rich_help_panel=PANEL,
         ),
     ] = 1

@@ -12,7 +12,7 @@ from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.updater import is_application, spelled_out
 
 _CAUSES: dict[Proof, str] = {
-    "guest": "The cause is {}, proven by tries on the guest.",
+    "guest": "The cause is {}, proven by tests on the guest.",
     "clone": "The cause is {}, proven on a clone.",
     "rehearsal": "The update to {} breaks a clone, which has no network.",
     "installation": "The installation of {} fails.",
@@ -42,7 +42,7 @@ def charge(
     if proven:
         return f"breaks a clone of {join_names([item.name for item in proven])}, which has no network{together}"
     if names := [item.name for item in broken if version in item.search.proven and not item.broke_clone]:
-        return f"is proven by tries to have broken {join_names(names)}{together}"
+        return f"is proven by tests to have broken {join_names(names)}{together}"
     if broken and all(version in item.refused_here for item in broken):
         return f"has failed to install on {join_names([item.name for item in broken])}"
     if broken and all(version in item.undone and version in item.downgraded for item in broken):

@@ -161,7 +161,7 @@ def test_an_order_calls_a_proven_suspect_the_cause(site: Site) -> None:
     first = fleet.targets(fleet.runs()[-1].rollout_id)["shop"].verdict.search.tries[0]
     patch = fleet.database.read_now(lambda tx: order_store.find(tx, first.order_id))
     lines = fleet.database.read_now(lambda tx: patch_story.of(tx, patch, patch_verdict.of(patch)).headlines())
-    assert lines[-2] == "The cause is shop 2, proven by tries on the guest."
+    assert lines[-2] == "The cause is shop 2, proven by tests on the guest."
     assert "Suspect" not in " ".join(lines)
 
 

@@ -54,7 +54,7 @@ def said(line: str) -> str:
 
 
 def test_a_release_names_the_rest_of_its_source_and_keeps_the_proof(sim: PackagedFleet) -> None:
-    assert "by tries to have broken shop, together with libweb." in said("hold show libweb-common")
+    assert "by tests to have broken shop, together with libweb." in said("hold show libweb-common")
     assert "together" not in said("hold show cart")
     tries = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries
     passed = next(one for one in tries if one.result == "passed")

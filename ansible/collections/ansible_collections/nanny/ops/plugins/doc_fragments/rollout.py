@@ -164,7 +164,7 @@ options:
   max_rollbacks:
     description:
       - With O(after_failure=continue) and more than V(1), the same run goes on after a rollback. It tries parts of the
-        guest's updates until only the guilty one is left, and rolls the guest back at most so often.
+        guest's updates until only the faulty one is left, and rolls the guest back at most so often.
     type: int
     version_added: 0.6.0
   min_age_hours:

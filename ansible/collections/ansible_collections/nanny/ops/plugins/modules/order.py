@@ -11,7 +11,7 @@ module: order
 short_description: Patch or reboot a host or a guest
 version_added: 0.1.0
 description:
-  - To patch guests with a canary, the search for a guilty update and a report, use
+  - To patch guests with a canary, the search for a faulty update and a report, use
     M(nanny.ops.rollout) with C(careful).
   - Orders a patch or a reboot from the agent of a node, and waits until it has ended.
   - The task reports a change if packages were changed, or if the agent has confirmed the reboot.

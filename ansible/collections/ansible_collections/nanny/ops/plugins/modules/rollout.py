@@ -25,7 +25,7 @@ options:
   careful:
     description:
       - Give the options that are left out the defaults of a careful schedule, which are a snapshot, a canary, the
-        health check with its rollback, a required reboot, the search for a guilty update, and the recheck.
+        health check with its rollback, a required reboot, the search for a faulty update, and the recheck.
       - Without O(window) and O(approvers), the task waits whatever O(wait) says.
       - A task that waits fails exactly if the report of the rollout needs attention.
     type: bool
