@@ -1,1 +1,85 @@
-../ansible/collections/ansible_collections/nanny/ops/playbooks/patch.yml
+# A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/patch.yml; see ./run docs.
+---
+# With careful, the guests of the play get one rollout with all that a careful schedule does, and the play fails exactly
+# if one needs attention. Other hosts have no snapshot, and are left out.
+#
+#   ansible-playbook nanny.ops.patch --inventory nanny.yml -e careful=true
+#
+# Without careful, it patches one host first, then growing batches: by an order if the host has an agent, otherwise over
+# Ansible's own connection. patch_careful gives such an order only a snapshot or backup, the health check, and a
+# rollback if a service fails. Check mode makes a dry run on each host.
+- name: Patch
+  hosts: "{{ patch_hosts | default('all') }}"
+  serial: "{{ '100%' if careful | default(false) | bool else patch_batches | default([1, '10%', '25%']) }}"
+  max_fail_percentage: "{{ patch_max_fail_percentage | default(0) }}"
+  gather_facts: false
+  vars:
+    patch_by_rollout: "{{ careful | default(false) | bool }}"
+    patch_is_guest: "{{ nanny.guest_id | default('', true) != '' }}"
+    patch_out: "{{ patch_exclude | default([]) }}"
+    patch_held: "{{ patch_holds | default([]) | map(attribute='name') | list }}"
+    patch_left: "{{ (patch_out.split(',') if patch_out is string else patch_out) + patch_held }}"
+  pre_tasks:
+    # A module's own warning appears only after its patch.
+    - name: Warn of a patch without a snapshot
+      ansible.builtin.debug:
+        msg: >-
+          A patch of {{ inventory_hostname }} by this play has no snapshot or backup, and cannot be rolled back.
+          Guests get one from nanny.ops.night, or with -e careful=true and no patch_protect.
+      vars:
+        patch_is_careful: "{{ patch_by_rollout or patch_careful | default(false) | bool }}"
+        patch_asks_protection: "{{ patch_protect != 'none' if patch_protect is defined else patch_is_careful }}"
+        patch_can_protect: "{{ nanny.agent_id | default('', true) != '' and nanny.vmid | default(0, true) | int > 0 }}"
+      when:
+        - patch_mode | default('apply') == 'apply'
+        - patch_is_guest or not patch_by_rollout
+        - not (patch_asks_protection and patch_can_protect)
+  tasks:
+    - name: Patch through the agent
+      nanny.ops.order:
+        url: "{{ nanny_control_plane.url | default(omit) }}"
+        ca_file: "{{ nanny_control_plane.ca_file | default(omit, true) }}"
+        validate_certs: "{{ nanny_control_plane.validate_certs | default(omit) }}"
+        agent_id: "{{ nanny.agent_id }}"
+        vmid: "{{ nanny.vmid | default(omit, true) }}"
+        mode: "{{ 'dry-run' if patch_by_rollout else patch_mode | default('apply') }}"
+        security_only: "{{ patch_security_only | default(omit) }}"
+        only: "{{ patch_only | default(omit) }}"
+        exclude: "{{ patch_left | default(omit, true) }}"
+        script_args: "{{ patch_script_args | default(omit) }}"
+        dist_upgrade: "{{ patch_dist_upgrade | default(omit) }}"
+        autoremove: "{{ patch_autoremove | default(omit) }}"
+        conffiles: "{{ patch_conffiles | default(omit) }}"
+        repair: "{{ patch_repair | default(omit) }}"
+        lock_timeout_seconds: "{{ patch_lock_timeout_seconds | default(omit) }}"
+        timeout_seconds: "{{ patch_timeout_seconds | default(omit) }}"
+        protect: "{{ patch_protect | default('prefer-snapshot' if patch_protects else omit) }}"
+        backup_storage: "{{ '@auto' if patch_protects and patch_protect is undefined else omit }}"
+        probes: "{{ [{'kind': 'services'}] if patch_careful | default(false) | bool else omit }}"
+        restart_services: "{{ true if patch_careful | default(false) | bool else omit }}"
+      delegate_to: localhost
+      become: false
+      vars:
+        ansible_connection: local
+        ansible_python_interpreter: "{{ ansible_playbook_python }}"
+        patch_protects: "{{ patch_careful | default(false) | bool and nanny.vmid | default(0, true) | int > 0 }}"
+      register: patch_order
+      # A guest that an admin has excluded must not end the play for the other hosts.
+      failed_when: patch_order is failed and patch_order.details.kept_by | default("") != "admin"
+      when:
+        - nanny.agent_id | default("") != ""
+        - not patch_by_rollout or (ansible_check_mode and patch_is_guest)
+
+    - name: Say why an excluded guest is not patched
+      ansible.builtin.debug:
+        msg: "{{ patch_order.msg }}"
+      when: patch_order.details.kept_by | default("") == "admin"
+
+    - name: Patch without an agent
+      ansible.builtin.include_role:
+        name: nanny.ops.patch
+      when: nanny.agent_id | default("") == "" and not patch_by_rollout
+
+    - name: Patch carefully
+      ansible.builtin.include_tasks: tasks/patch_carefully.yml
+      when: patch_by_rollout

@@ -1,1 +1,156 @@
-../ansible/collections/ansible_collections/nanny/ops/playbooks/site.yml
+# A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/site.yml; see ./run docs.
+---
+# A control plane, agents that trust it, and their schedules, in one run; a second one changes nothing.
+#
+#   ansible-playbook nanny.ops.site --inventory site.inventory.yml
+#
+# The inventory has one host in the group control_plane, and those that get an agent in the group nodes. Those of them
+# that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
+# The control plane's host may have the lists site_notifications, site_exclusions, site_holds and site_schedules. Each
+# item has the options of the module nanny.ops.notification, guest_exclusion, hold or schedule.
+- name: Inventory
+  hosts: localhost
+  gather_facts: false
+  tasks:
+    - name: Check the groups
+      ansible.builtin.assert:
+        that:
+          - groups['control_plane'] | default([]) | length > 0
+          - groups['nodes'] is defined
+        fail_msg: >-
+          Give an inventory (-i) with one host in the group control_plane, and the hosts that get an agent in the
+          group nodes.
+        quiet: true
+
+# Only the collection's own version is taken, so that a forgotten file causes no upgrade or downgrade.
+- name: Packages
+  hosts: control_plane:nodes
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Find the control plane's wheelhouse
+      ansible.builtin.import_tasks: tasks/find_package.yml
+      vars:
+        site_variable: control_plane_wheelhouse
+        site_pattern: nanny-ops-0.8.0.tar
+      when:
+        - inventory_hostname in groups['control_plane']
+        - control_plane_state | default('present') == 'present'
+        - not control_plane_wheelhouse | default('')
+
+    - name: Find the agent's package
+      ansible.builtin.import_tasks: tasks/find_package.yml
+      vars:
+        site_variable: agent_package
+        site_pattern: nanny-agent_0.8.0_*.deb
+      when:
+        - inventory_hostname in groups['nodes']
+        - agent_state | default('present') == 'present'
+        - not agent_package | default('')
+        - not agent_wheelhouse | default('')
+
+- name: Control plane
+  hosts: control_plane
+  gather_facts: false
+  vars:
+    control_plane_ca_file: "{{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem') }}"
+  tasks:
+    - name: Install the control plane
+      ansible.builtin.include_role:
+        name: nanny.ops.control_plane
+
+    - name: Create a token if a node is not enrolled yet
+      ansible.builtin.include_role:
+        name: nanny.ops.control_plane
+        tasks_from: token
+      vars:
+        control_plane_token_hosts: "{{ groups['nodes'] }}"
+
+    # Ansible ends a run when all hosts of a play have failed. Nothing is done on this one, so that it never fails, and
+    # the token is always revoked.
+    - name: Add a host that revokes the token
+      ansible.builtin.add_host:
+        name: nanny-ops-token
+        groups: [site_token]
+      changed_when: false # only for this run
+
+- name: Agents
+  hosts: nodes:control_plane:site_token
+  gather_facts: false
+  vars:
+    site_plane: "{{ hostvars[groups['control_plane'] | first] }}"
+  roles:
+    - role: nanny.ops.proxmox_access
+      when: inventory_hostname in groups['proxmox'] | default([])
+    - role: nanny.ops.agent
+      when: inventory_hostname in groups['nodes']
+      agent_url: "{{ site_plane.control_plane_address }}"
+      agent_ca_certificate: "{{ site_plane.control_plane_ca_certificate }}"
+      agent_pin_sha256: "{{ site_plane.control_plane_pin_sha256 }}"
+      agent_operator_url: "{{ site_plane.control_plane_address }}"
+      agent_operator_token: "{{ site_plane.control_plane_token.token | default('') }}"
+      agent_operator_ca_file: >-
+        {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')
+           if site_plane.control_plane_ca_certificate else '' }}
+
+- name: Token cleanup
+  hosts: control_plane:site_token
+  gather_facts: false
+  vars:
+    site_plane: "{{ hostvars[groups['control_plane'] | first] }}"
+    control_plane_url: "{{ site_plane.control_plane_address }}"
+    # With a public CA there is no file.
+    control_plane_ca_file: >-
+      {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem')
+         if site_plane.control_plane_ca_certificate else '' }}
+  tasks:
+    - name: Revoke what was created for this run
+      ansible.builtin.include_role:
+        name: nanny.ops.control_plane
+        tasks_from: token_end
+      vars:
+        control_plane_token: "{{ site_plane.control_plane_token }}"
+      when: site_plane.control_plane_token is defined
+      run_once: true
+
+- name: Notifications, exclusions, holds and schedules
+  hosts: control_plane
+  gather_facts: false
+  vars:
+    site_items: >-
+      {{ site_notifications | default([]) + site_exclusions | default([])
+         + site_holds | default([]) + site_schedules | default([]) }}
+    control_plane_ca_file: >-
+      {{ site_ca_file | default(inventory_dir ~ '/nanny-ops-ca.pem') if control_plane_ca_certificate else '' }}
+    control_plane_token_name: set-up
+    control_plane_token_scopes: [read, patch, admin]
+    control_plane_token_is_change: false
+  tasks:
+    - name: End if the inventory has none
+      ansible.builtin.meta: end_host
+      when: site_items | length == 0
+
+    - name: Create a token for this play
+      ansible.builtin.include_role:
+        name: nanny.ops.control_plane
+        tasks_from: token
+
+    - name: Use the token
+      vars:
+        site_has_token: "{{ not ansible_check_mode or query('env', 'NANNY_TOKEN', 'NANNY_OPS_TOKEN') is any }}"
+      block:
+        - name: Say what check mode leaves out
+          ansible.builtin.debug:
+            msg: Check mode creates no token. Set NANNY_TOKEN to compare notifications, exclusions, holds and schedules.
+          when: not site_has_token
+
+        - name: Set what the inventory lists
+          ansible.builtin.include_tasks: tasks/set_up.yml
+          when: site_has_token
+      always:
+        - name: Revoke the token of this play
+          ansible.builtin.include_role:
+            name: nanny.ops.control_plane
+            tasks_from: token_end
+          vars:
+            control_plane_url: "{{ control_plane_address }}"

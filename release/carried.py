@@ -2,7 +2,7 @@
 
 ``python -m release.carried --write`` writes them into the role: each assembled patch script, and one data file with the
 distributions of each script, the code that supervises a script in a target, and the patterns of secrets. It also
-copies the modules that compare profiles. ``--check`` compares them.
+copies the modules that compare profiles, and the collection's playbooks into ``playbooks/``. ``--check`` compares them.
 """
 
 import json
@@ -22,6 +22,7 @@ from release.source import ROOT
 
 FOLDER = ROOT / "ansible/collections/ansible_collections/nanny/ops/roles/patch/files"
 _PLUGIN_UTILS = "ansible_collections.nanny.ops.plugins.plugin_utils"
+_PLAYBOOKS = ("site.yml", "patch.yml", "tasks/find_package.yml", "tasks/set_up.yml", "tasks/patch_carefully.yml")
 _HEAD = """# GNU General Public License v3.0+ (see COPYING or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 # A copy of nanny_ops/diagnosis/{}, written by ./run docs.
@@ -34,6 +35,16 @@ def modules() -> dict[Path, bytes]:
     for source in (Path(comparison.__file__), Path(profile.__file__)):
         text = source.read_text().replace("from nanny_ops.diagnosis import", f"from {_PLUGIN_UTILS} import")
         copies[FOLDER.parents[2] / "plugins/plugin_utils" / source.name] = (_HEAD.format(source.name) + text).encode()
+    return copies
+
+
+def playbooks() -> dict[Path, bytes]:
+    """Return the copies in ``playbooks/`` by their paths; an import would lose the group_vars and host_vars there."""
+    copies = {}
+    for name in _PLAYBOOKS:
+        source = FOLDER.parents[2] / "playbooks" / name
+        head = f"# A copy of {source.relative_to(ROOT)}; see ./run docs.\n"
+        copies[ROOT / "playbooks" / name] = head.encode() + source.read_bytes()
     return copies
 
 
@@ -87,14 +98,15 @@ def write(folder: Path = FOLDER) -> None:
 
 def main(arguments: list[str]) -> int:
     """Write with ``--write``, compare with ``--check``; return an exit code."""
+    copies = modules() | playbooks()
     if arguments == ["--write"]:
         write()
-        for path, content in modules().items():
+        for path, content in copies.items():
             path.write_bytes(content)
         return 0
     if arguments == ["--check"]:
-        if found := differing() + [path.name for path, content in modules().items() if path.read_bytes() != content]:
-            sys.stderr.write(f"The role patch has outdated files ({', '.join(found)}); type ./run docs\n")
+        if found := differing() + [path.name for path, content in copies.items() if path.read_bytes() != content]:
+            sys.stderr.write(f"There are outdated copies ({', '.join(found)}); type ./run docs\n")
         return 1 if found else 0
     sys.stderr.write("usage: python -m release.carried --write | --check\n")
     return 2

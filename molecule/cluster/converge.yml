@@ -13,4 +13,4 @@
 
     - name: Show its recap
       ansible.builtin.debug:
-        msg: "{{ site.stdout_lines | select('search', ' ok=') }}"
+        msg: "{{ site.stdout_lines | select('search', 'unreachable=') }}"

@@ -152,7 +152,7 @@
       run_once: true # noqa: run-once[task] - one plan has all guests
       register: preview
       changed_when: false # read-only
-      failed_when: "preview.rc != 0 or 'protection: snapshot' not in preview.stdout"
+      failed_when: "preview.rc != 0 or 'db1: package updates' not in preview.stdout"
 
     - name: Dry-run a patch of one package in each container
       ansible.builtin.include_tasks:

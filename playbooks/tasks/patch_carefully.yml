@@ -1,1 +1,56 @@
-../../ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/patch_carefully.yml
+# A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/patch_carefully.yml; see ./run docs.
+---
+# The part of patch.yml for careful=true. A rollout has one set of options, so guests whose variables differ, as by
+# a hold in host_vars, get rollouts of their own, one after the other. The recap counts a rollout for the first guest.
+- name: Say why a host is not patched
+  ansible.builtin.debug:
+    msg: A careful patch takes only the guests of the inventory nanny.ops.fleet; other hosts have no snapshot.
+  when: not patch_is_guest
+
+- name: Leave that host out
+  ansible.builtin.meta: end_host
+  when: not patch_is_guest
+
+- name: Note the options of each guest
+  ansible.builtin.set_fact:
+    patch_terms:
+      mode: "{{ patch_mode | default('apply') }}"
+      security_only: "{{ patch_security_only | default(omit) }}"
+      only: "{{ patch_only | default(omit) }}"
+      exclude: "{{ patch_left }}"
+      script_args: "{{ patch_script_args | default(omit) }}"
+      dist_upgrade: "{{ patch_dist_upgrade | default(omit) }}"
+      autoremove: "{{ patch_autoremove | default(omit) }}"
+      conffiles: "{{ patch_conffiles | default(omit) }}"
+      repair: "{{ patch_repair | default(omit) }}"
+      lock_timeout_seconds: "{{ patch_lock_timeout_seconds | default(omit) }}"
+      timeout_seconds: "{{ patch_timeout_seconds | default(omit) }}"
+      protect: "{{ patch_protect | default(omit) }}"
+      rollback: "{{ patch_rollback | default(omit) }}"
+      run_updaters: "{{ patch_run_updaters | default(omit) }}"
+
+- name: Patch the guests in a careful rollout  # noqa: run-once[task]
+  nanny.ops.rollout:
+    url: "{{ patch_plane.url | default(omit) }}"
+    ca_file: "{{ patch_plane.ca_file | default(omit, true) }}"
+    validate_certs: "{{ patch_plane.validate_certs | default(omit) }}"
+    careful: true
+    select:
+      guest_ids: "{{ patch_guests | selectattr('patch_terms', '==', item) | map(attribute='nanny.guest_id') }}"
+  module_defaults:
+    nanny.ops.rollout: "{{ item }}"
+  loop: "{{ patch_guests | map(attribute='patch_terms') | unique }}"
+  run_once: true
+  delegate_to: localhost
+  become: false
+  vars:
+    ansible_connection: local
+    ansible_python_interpreter: "{{ ansible_playbook_python }}"
+    patch_guests: "{{ ansible_play_batch | map('extract', hostvars) | selectattr('patch_terms', 'defined') }}"
+    patch_plane: "{{ patch_guests[0].nanny_control_plane | default({}) }}"
+  register: patch_rollout
+  # A rollout without a guest to patch is refused, but these guests need no attention.
+  failed_when:
+    - patch_rollout is failed
+    - patch_rollout.details.left_out.why | default("") not in ["excluded", "stopped", "template"]
+  when: not ansible_check_mode

@@ -1,1 +1,52 @@
-../../ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/set_up.yml
+# A copy of ansible/collections/ansible_collections/nanny/ops/playbooks/tasks/set_up.yml; see ./run docs.
+---
+# The lists of site.yml. Schedules come last, so that none starts unless all exclusions and holds are in force.
+- name: Set up through the API
+  delegate_to: localhost
+  become: false
+  module_defaults:
+    group/nanny.ops.nanny:
+      url: "{{ control_plane_address }}"
+      token: "{{ control_plane_token.token | default(omit) }}"
+      ca_file: "{{ control_plane_ca_file or omit }}"
+  vars:
+    ansible_pipelining: true
+  block:
+    # Ansible prints the item of a loop, and a notification may have a password.
+    - name: Set the notifications # noqa: args[module] - the inventory has them
+      nanny.ops.notification: "{{ site_notifications[item] }}"
+      loop: "{{ range(site_notifications | default([]) | length) | list }}"
+      loop_control:
+        label: "{{ site_notifications[item].name | default(item) }}"
+
+    # A new agent may not have reported its guests yet.
+    - name: Set the exclusions # noqa: args[module] - the inventory has them
+      nanny.ops.guest_exclusion: "{{ item }}"
+      loop: "{{ site_exclusions | default([]) }}"
+      register: site_excluded
+      until: site_excluded.status | default(0) != 404
+      retries: "{{ site_wait_seconds | default(60) | int // 5 }}"
+      delay: 5
+
+    - name: Set the holds # noqa: args[module] - the inventory has them
+      nanny.ops.hold: "{{ item }}"
+      loop: "{{ site_holds | default([]) }}"
+      register: site_held
+      until: site_held.status | default(0) != 404
+      retries: "{{ site_wait_seconds | default(60) | int // 5 }}"
+      delay: 5
+
+    - name: Wait for the first report of the cluster, whose time zone a schedule takes
+      nanny.ops.guest_info:
+      register: site_reported
+      until: site_reported.guests | default([]) | length > 0
+      retries: "{{ site_wait_seconds | default(60) | int // 5 }}"
+      delay: 5
+      ignore_errors: true # a cluster may have no guests yet
+      when:
+        - site_schedules | default([]) | length > 0
+        - groups["proxmox"] | default([]) | length > 0
+
+    - name: Set the schedules # noqa: args[module] - the inventory has them
+      nanny.ops.schedule: "{{ item }}"
+      loop: "{{ site_schedules | default([]) }}"

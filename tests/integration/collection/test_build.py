@@ -124,8 +124,7 @@ def test_patch_warns_before_a_patch_without_a_snapshot(playbook: Playbook, optio
 
 
 def test_a_playbook_of_the_clone_reads_the_host_vars_beside_it(playbook: Playbook, tmp_path: Path) -> None:
-    (tmp_path / "ansible").symlink_to(ROOT / "ansible")
-    folder = shutil.copytree(ROOT / "playbooks", tmp_path / "playbooks", symlinks=True)
+    folder = shutil.copytree(ROOT / "playbooks", tmp_path / "playbooks")
     (folder / "host_vars").mkdir(exist_ok=True)
     (folder / "host_vars/web1.yml").write_text("patch_exclude: no/package\n")
     _, printed = playbook(f"{folder}/patch.yml -i nanny.yml --limit web1 -e careful=true")

@@ -7,8 +7,6 @@
 # that are in the group proxmox, too, get access to their cluster by nanny.ops.proxmox_access.
 # The control plane's host may have the lists site_notifications, site_exclusions, site_holds and site_schedules. Each
 # item has the options of the module nanny.ops.notification, guest_exclusion, hold or schedule.
-#
-# playbooks/ of a clone links to this file and to patch.yml. An import would lose the group_vars and host_vars there.
 - name: Inventory
   hosts: localhost
   gather_facts: false

@@ -17,7 +17,8 @@
 
 - name: Read which pins were last seen
   ansible.builtin.command:
-    argv: [grep, --recursive, --no-messages, "--include=*.txt", "=", /var/lib/nanny-agent-helper/pins, /var/lib/nannyagent/pins]
+    argv: [grep, --recursive, --no-messages, "--include=*.txt", "=",
+           /var/lib/nanny-agent-helper/pins, /var/lib/nannyagent/pins]
   register: agent_pins
   changed_when: false # read-only
   failed_when: false # most nodes have none
