@@ -48,6 +48,7 @@ class Guest:
             status=self.status,
             name="shop",
             named="100",
+            is_excluded=False,
             updates=[APP, TLS],
             downgraded=[],
         )
