@@ -20,6 +20,7 @@ what was installed on web2 this week? | No patch order in the last 7 days
 did we lose any data in the rollbacks? | was rolled back
 how much disk do the snapshots use? | 'nanny-ops snapshot list'
 did an update break web1? | {SYMPTOM}
+which guests have a regression? | {SYMPTOM}
 what happened to web1? | {SYMPTOM}
 did the last patch of web1 go well? | {SYMPTOM}
 revert the nginx update on web1 | 'nanny-ops patch downgrade 101'
