@@ -10,7 +10,7 @@ _UPDATES = rf"{_NAME}(?: {_VERSION})?(?:{_AND}{_NAME} {_VERSION})*"
 _LIKELY_SUSPECT = r"\((?:very )?likely[^)]*\)"
 #: Each has a list of updates as its group. "One of these" and "a guess" blame none.
 _CHARGES = (
-    rf"[Tt]he (?:likely update|cause) is (?:among )?(?!not |unknown|one of )({_UPDATES})",
+    rf"[Tt]he (?:likely update|likely cause|cause) is (?:among )?(?!not |unknown|one of )({_UPDATES})",
     rf"likely from ({_NAME})",
     rf"Suspect: ({_UPDATES}) {_LIKELY_SUSPECT}",
     rf"{_LIKELY_SUSPECT}\. As likely: ({_NAME}(?:{_AND}{_NAME})*)",

@@ -30,7 +30,7 @@ def judgement(blame: Blame) -> str:
     if blame.level == "note":
         return blame.reason
     if blame.likely:
-        return f"The likely update is {_named(blame.likely[0].name, blame.likely[0].version)}. {blame.reason}"
+        return f"The likely cause is {_named(blame.likely[0].name, blame.likely[0].version)}. {blame.reason}"
     if not blame.suspects:
         return "It still fails, although each suspected version has been replaced."
     return f"{one_of(_one_per_source(blame.suspects), is_certain=blame.level == 'regression')} {blame.reason}"

@@ -81,10 +81,10 @@ def test_a_flag_is_no_good_morning_and_an_unplayed_scenario_is_no_result() -> No
 @pytest.mark.parametrize(
     ("cause", "mail", "is_named"),
     [
-        ("The likely update is app 1.1.", "The likely update is\napp 1.1.", True),
+        ("The likely cause is app 1.1.", "The likely cause is\napp 1.1.", True),
         ("It is one of these: zlib1g 2, app 1.1.", "It is one of these: zlib1g 2, app 1.1.", True),
-        ("The likely update is app 1.1.", "2 updates: app, zlib1g", False),
-        ("The likely update is app-docs 1.1.", "The likely update is app-docs 1.1.", False),
+        ("The likely cause is app 1.1.", "2 updates: app, zlib1g", False),
+        ("The likely cause is app-docs 1.1.", "The likely cause is app-docs 1.1.", False),
         ("It is likely zlib1g 2. It also uses app 1.1.", "It is likely zlib1g 2. It also uses app 1.1.", False),
     ],
 )
@@ -95,9 +95,9 @@ def test_an_update_is_named_only_if_a_mail_gives_it_as_the_cause(cause: str, mai
 @pytest.mark.parametrize(
     ("text", "names"),
     [
-        ("The likely update is\nlibssl3 3.0.1-1. Other updates that nginx uses: zlib1g 1:1.2.", "libssl3"),
-        ("The likely update is php8.2-fpm 8.2.1, since nginx names it.", "php8.2-fpm"),
-        ("The likely update is among app 1.1, zlib1g 2 and 3 more.", "app zlib1g"),
+        ("The likely cause is\nlibssl3 3.0.1-1. Other updates that nginx uses: zlib1g 1:1.2.", "libssl3"),
+        ("The likely cause is php8.2-fpm 8.2.1, since nginx names it.", "php8.2-fpm"),
+        ("The likely cause is among app 1.1, zlib1g 2 and 3 more.", "app zlib1g"),
         ("web1 has a regression, likely from tzdata\nIts patch passed.", "tzdata"),
         ("The cause is app 1.1 and libc6 2.36, proven by tests on the guest.", "app libc6"),
         ("Suspect: app 1.1 (likely: it owns the failing service). As likely: cron, at.", "app cron at"),
@@ -125,14 +125,14 @@ def test_the_words_of_the_product_for_a_cause_are_read_as_blame() -> None:
 
 
 def test_a_good_morning_is_wrong_if_a_mail_blames_a_package_of_another_source() -> None:
-    mails = ["The likely update is libapp1 1.1.", "The likely update is zlib1g 2."]
+    mails = ["The likely cause is libapp1 1.1.", "The likely cause is zlib1g 2."]
     trial = Trial(HARMFUL, "good morning", family=["libapp1"], mails=mails)
     assert (trial.ends_well, trial.blames, trial.right) == (True, {"zlib1g"}, False)
 
 
 @pytest.mark.parametrize(("is_offered", "helps"), [(True, True), (True, False), (False, True)])
 def test_a_mailed_update_ends_well_only_by_the_command_of_the_mail(is_offered: bool, helps: bool) -> None:
-    cause = "The likely update is app 1.1."
+    cause = "The likely cause is app 1.1."
     trial = Trial(HARMFUL, "broken", story={"cause": cause}, mails=[cause])
     trial.is_taken_back, trial.admin_names_package = helps, not is_offered
     assert trial.ends_well is (is_offered and helps)

@@ -159,7 +159,7 @@ class _Course:
         has_looked = check.outcome in (*GOOD, Outcome.PARTIAL) and not unread
         why, undo = ending.not_known(check, unread), ending.how_to_undo(self._machine, progress)
         if not self._spec.search:
-            self._succeed(f"{why} If a later check sees a failure, that is announced again. {undo}".strip())
+            self._succeed(f"{why} 'nanny-ops patch {self._machine.named} --dry-run' checks again. {undo}".strip())
         elif has_looked and self._now < progress.changed_at + PATIENCE:
             self._wait()
         elif unread:

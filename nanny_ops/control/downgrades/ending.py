@@ -69,7 +69,7 @@ def not_known(check: StoredOrder, unread_probe: str) -> str:
     if unread_probe:
         return f"{start}: {unread_probe}"
     if check.outcome in (*GOOD, Outcome.PARTIAL):
-        return f"{start}: the check has seen neither a failure nor a success since. Try the failing function."
+        return f"{start}: the check has seen neither a failure nor a success since. Use the function that failed."
     return f"{start}: the check has no result. {check.reason}".strip()
 
 

@@ -28,8 +28,7 @@ from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 
 _RESTARTS = (
-    "Services that use these packages are restarted, except those that a patch spares too, such as Docker's engine; "
-    "the result names these."
+    "Services that use these packages are restarted. Some are not, such as Docker's engine; the result lists them."
 )
 
 
@@ -190,7 +189,7 @@ def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
     elif spec.options.rollback == "never":
         way_back = "As in its patch, the guest is not rolled back if it gets worse."
     else:
-        way_back = "If the guest can get a snapshot, it gets a new one, and returns to that if it gets worse."
+        way_back = "If possible, a new snapshot is taken first, and restored if the downgrade harms the guest."
     kept = "Data and all other updates stay."
     if not all(map(is_image, waiting)):
         kept += f" {_RESTARTS}"

@@ -388,7 +388,7 @@ def _report(
 
 
 def _lesser_findings(check: RegressionCheck) -> list[str]:
-    """Return the first suspicion and the first note of a check without a regression, and the parts it cannot see."""
+    """Return the first suspicion and the first note of a check, the end of a regression, and the unwatched parts."""
     first = {judge(one).level: one for one in reversed(check.regressions) if one.state == FAILS}
     lines = []
     if "regression" not in first:
@@ -396,6 +396,9 @@ def _lesser_findings(check: RegressionCheck) -> list[str]:
             lines.append(f"It may have a regression: {blame_words.line(first['suspicion'])}")
         if "note" in first:
             lines.append(f"Not put down to an update: {blame_words.line(first['note'])}")
+    announced = [one for one in check.regressions if judge(one).level != "note"]
+    if announced and not any(one.is_open for one in announced):
+        lines.append("The symptom of its regression has ended.")
     return [*lines, *check.unwatched]
 
 

@@ -22,7 +22,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
     symptom = first.symptom
     fault = "a fault" if first.is_regression else "a new error"
-    start = "Its patch passed the health check, but it has"
+    start = "It passed the health check after its patch, but now has"
     if own.damage:
         start = "It also has"
     elif first.blame.is_foreign:
@@ -39,7 +39,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
         outlook=" ".join(_outlook(first)),
         next_step=(
             f"If you repair it by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
-            f"If it is fine as it is, 'nanny-ops patch {named} --accept-loss' accepts that and patches it now."
+            f"If it is fine as it is, 'nanny-ops patch {named} --accept-loss' accepts the fault and patches it now."
         ),
     )
 
@@ -118,7 +118,7 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
     if known.is_out_of_sight:
         yield f"Its node no longer knows this symptom, which a check has last seen at {known.last_seen_at:{_TIME}}."
     elif known.symptom.state == UNUSED:
-        yield "No client or job has used that function since the suspected update was replaced."
+        yield "At the last check, no client or job had used that function since the suspect was replaced."
     if lasting := [version for version in known.held if version not in known.held_once]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
@@ -127,4 +127,4 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
         yield f"Other guests and hosts skip {versions} for one run only{proof}."
     if not known.is_regression:
         yield "This symptom holds no update back."
-    yield "Nothing is undone without your order, and later patches go on."
+    yield "Nothing is downgraded automatically, and it still gets its patches."

@@ -60,7 +60,7 @@ def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing
     story = sparing.story()
     assert story.summary == "The downgrade of nginx is not yet in effect: docker.service still runs the newer version."
     assert story.next_step.startswith(f"Run {RESTART}")
-    assert "The likely update is nginx" in story.cause
+    assert "The likely cause is nginx" in story.cause
     assert f"{story.summary} {story.next_step}" in sparing.http.get("/api/overview").text
     assert len(messages(sparing, "regression.found")) == 1
     assert sparing.downgrade("nginx")["symptom"] == "unknown"
@@ -86,7 +86,7 @@ def test_failures_before_the_restart_say_nothing_about_the_downgrade(sparing: Sp
     sparing.failed_at = stamp(sparing.now)
     sparing.restart()
     sparing.check()
-    assert "The likely update is nginx" in sparing.story().cause
+    assert "The likely cause is nginx" in sparing.story().cause
     assert sparing.story().next_step == "Use the function that failed once, then run 'nanny-ops patch 100 --dry-run'."
 
 

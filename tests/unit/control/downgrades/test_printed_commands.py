@@ -480,3 +480,10 @@ def test_the_old_version_is_also_known_without_its_epoch_or_revision(admin: Admi
     node.recent["nginx"] = replace(update, packages=[replace(update.packages[0], old_version="2:1.4-1")])
     node.check()
     assert "To go back to 2:1.4-1, write nginx=2" in node.plan(f"nginx={version}")["refusal"]
+
+
+def test_a_dry_run_says_when_the_symptom_has_ended(admin: Admin) -> None:
+    likely(admin)
+    assert "has ended" not in typed("patch web1 --dry-run").output
+    typed("patch downgrade web1 nginx --yes")
+    assert "The symptom of its regression has ended." in typed("patch web1 --dry-run").output

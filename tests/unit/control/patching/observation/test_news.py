@@ -20,7 +20,7 @@ def test_the_mail_has_the_whole_story(sim: ObservedFleet) -> None:
         found.text,
         found.before,
         LOG_LINE,
-        "The likely update is tool 2.",
+        "The likely cause is tool 2.",
         sim.shop.story.cause,
         "/etc/export.conf",
         "get tool 2",
