@@ -71,8 +71,9 @@ def waiting(status: Upkeep | None, done: Sequence[Downgraded]) -> list[StaleServ
     """Return the services whose restart some downgrades still wait for."""
     found = {service.name: service for one in done for service in _still_stale(status, one)}
     # The node also knows a service that is older than the downgrade, though it has no replaced file open.
+    # It may read its code anew for each request, so that counts only once the symptom has shown again.
     packages = _packages([one.update for one in done if not one.waits_for])
-    for symptom in (one.symptom for one in failure_history.of(status).regressions if one.symptom.is_open):
+    for symptom in (one.symptom for one in failure_history.of(status).regressions if one.symptom.state == FAILS):
         if any(one.still_runs and bare_name(one.name) in packages for one in symptom.suspects):
             found.setdefault(symptom.service, StaleService(name=symptom.service))
     return list(found.values())

@@ -116,3 +116,22 @@ def test_the_downgrade_and_the_search_have_different_buttons(node: Node) -> None
     node.monday("nginx")
     labels = [part.button.label for part in advice.parts(node.story().next_step) if part.button]
     assert labels[:2] == ["Downgrade…", "Search for the cause…"]
+
+
+@pytest.mark.parametrize(("state", "outcome"), [("unused", "ok"), ("fails", "partial")])
+def test_a_service_that_is_only_older_than_the_downgrade_counts_after_a_further_failure(
+    node: Node, monkeypatch: pytest.MonkeyPatch, state: str, outcome: str
+) -> None:
+    node.signal = "request"
+    node.monday("nginx")
+    plain_result = node.result
+
+    def result(record: Record) -> Record:
+        found = plain_result(record)
+        for symptom in (found["report"].get("regression_check") or {}).get("regressions", ()):
+            symptom["state"] = state
+            symptom["suspects"][0]["still_runs"] = True
+        return found
+
+    monkeypatch.setattr(node, "result", result)
+    assert node.downgrade("nginx")["outcome"] == outcome
