@@ -12,8 +12,8 @@ from nanny_ops.protocol.logic import careful, newer_fields
 from nanny_ops.protocol.option import Release
 from tests.support import request_fields
 
-#: No client has a default for these: another way to give a schedule's time or a URL, a rollback, a second factor.
-ONLY_IF_GIVEN = {"time", "time_zone", "duration_seconds", "blackouts", "careful", "snapshot", "code", "mail"}
+#: No client has a default for these: another way to give a time, a URL or a guest, a rollback, a second factor.
+ONLY_IF_GIVEN = {"time", "time_zone", "duration_seconds", "blackouts", "careful", "snapshot", "code", "mail", "guest"}
 
 
 class Gained(NamedTuple):

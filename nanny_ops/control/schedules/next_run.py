@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
-from nanny_ops.control.schedules import forecast, work
+from nanny_ops.control.schedules import forecast as schedule_forecast
+from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
 
 
@@ -47,7 +48,7 @@ def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
         is_partial = bool(policy.only or policy.exclude or policy.cves)
         is_blocked = work.blockage(tx, schedule) is not None
         run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial, is_blocked)
-        for target in forecast.in_use(forecast.targets(tx, team_id, request), request):
+        for target in schedule_forecast.in_use(schedule_forecast.targets(tx, team_id, request), request):
             machine = target.guest or target.agent
             if machine and not left_alone.exclusion_of(target.guest, now):
                 found[machine.id].append(run)

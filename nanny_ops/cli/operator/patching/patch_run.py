@@ -244,10 +244,7 @@ class RawOptions:
 
 @shared_options.from_fields(RawOptions, [field.name for field in fields(RawOptions)])
 def run(context: typer.Context, careful: Careful = False, **given: Any) -> None:
-    """Order a dry run, or with --careful an update, on one target or a selection.
-
-    It can exit with 0 on a broken guest; 'nanny-ops patch GUEST --careful' does not.
-    """
+    """Order a dry run, or with --careful an update, on one target or many. It can exit with 0 on a broken guest."""
     typed = _checked(RawOptions(**given))
     order, select, exclusions = parse(typed)
     if careful:
