@@ -113,3 +113,15 @@ attributes:
     support: full
     membership: [nanny.ops.nanny]
 """
+
+    GUEST = r"""
+options:
+  guest:
+    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
+    type: str
+    version_added: 0.8.0
+  cluster:
+    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
+    type: str
+    version_added: 0.8.0
+"""

@@ -19,6 +19,7 @@ author:
 extends_documentation_fragment:
   - nanny.ops.control_plane
   - nanny.ops.control_plane.CHANGES
+  - nanny.ops.control_plane.GUEST
 options:
   state:
     description:
@@ -31,14 +32,6 @@ options:
   issue:
     description: The problem, in 10 to 2000 characters.
     type: str
-  guest:
-    description: The name or VMID of the guest, in place of O(agent_id), O(hostname) and O(vmid).
-    type: str
-    version_added: 0.8.0
-  cluster:
-    description: With O(guest), the name or ID of its cluster; needed if several have such a guest.
-    type: str
-    version_added: 0.8.0
   agent_id:
     description: ID of the node's agent. A host needs this or O(hostname).
     type: str
