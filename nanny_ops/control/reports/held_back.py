@@ -162,7 +162,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
 
 
 def _spared(tx: Tx, version: Version, charge: str, targets: list[Target], fixes: set[Version]) -> Spared:
-    unpinned = [target.name for target in targets if pinning.caveat(tx, [target.place], [version])]
+    unpinned = [target.name for target in targets if pinning.caveat(tx, target.place, [version])]
     return Spared(version, charge, [target.name for target in targets], version in fixes, unpinned)
 
 
@@ -235,7 +235,7 @@ def _of_target(
             yield _of_story(target.name, words, told)
     elif held:
         item = _held(target.name, own, held, patch, ("--host" if key.is_host else "--guest", named))
-        caveat = pinning.caveat(tx, [target.place], [(one.name, one.version) for one in held])
+        caveat = pinning.caveat(tx, target.place, [(one.name, one.version) for one in held])
         yield replace(item, lines=[*item.lines, caveat]) if caveat else item
 
 

@@ -75,7 +75,10 @@ def plan_release(
 ) -> list[suspect_release.Change]:
     """Return what the release of a suspect would change, for one target or without an id for all. Raises NotFound."""
     suspect = _suspect_on(tx, person, key, target_id) if target_id else _suspect(tx, person, key)
-    return _plan(tx, suspect, for_all=not target_id, with_siblings=with_siblings) if suspect else []
+    if suspect is None:
+        return []
+    siblings = _siblings(tx, suspect, for_all=not target_id) if with_siblings else []
+    return _plan(tx, suspect, siblings, for_all=not target_id)
 
 
 def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspect]:
@@ -87,8 +90,7 @@ def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspec
     return [one for one in siblings if one.targets.keys() & suspect.targets.keys()]
 
 
-def _plan(tx: Tx, suspect: HeldSuspect, *, for_all: bool, with_siblings: bool) -> list[suspect_release.Change]:
-    siblings = _siblings(tx, suspect, for_all=for_all) if with_siblings else []
+def _plan(tx: Tx, suspect: HeldSuspect, siblings: list[HeldSuspect], *, for_all: bool) -> list[suspect_release.Change]:
     versions = [(one.package, one.version) for one in (suspect, *siblings)]
     if for_all:
         return suspect_release.for_all(tx, suspect.team_id, versions, suspect.undone_on)
@@ -105,10 +107,10 @@ def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect
 
 def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str, *, with_siblings: bool) -> PackageException:
     siblings = _siblings(tx, suspect, for_all=not target_id)
-    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, for_all=not target_id, with_siblings=with_siblings))
+    also_ended = siblings if with_siblings else []
+    suspect_release.make(tx, suspect.team_id, _plan(tx, suspect, also_ended, for_all=not target_id))
     where = {"target": target_id} if target_id else {}
-    ended = [suspect, *siblings] if with_siblings else [suspect]
-    for held in map(_of_suspect, ended):
+    for held in map(_of_suspect, (suspect, *also_ended)):
         detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
         audit.note(tx, "exception.remove", held.id, now, suspect.team_id, **detail, **where)
     names = [one.package for one in siblings]

@@ -15,7 +15,6 @@ from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
-from nanny_ops.protocol.updater import is_application
 
 #: Its key in a patch status.
 KEY = "pins"
@@ -41,7 +40,7 @@ def wanted(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> list[str]:
     on_trial = {*own.search.blamed, *own.search.pool}.difference(own.held, own.allowed)
     versions = {*suspects.on(place, [*own.held, *shared]), *on_trial}
     # The name of an application would pass for a package with an architecture.
-    pins = (as_pin(name, version) for name, version in versions if not is_application(name))
+    pins = (as_pin(name, version) for name, version in versions if is_for_package_manager(name))
     return sorted(filter(is_exact, pins))[:MAX_PINS]
 
 
@@ -56,10 +55,10 @@ def are_pinned(tx: Tx, place: Place, versions: Iterable[Version]) -> bool:
     return {as_pin(*version) for version in versions}.issubset(_of(patch_status_store.find(tx, *place)).seen)
 
 
-def caveat(tx: Tx, places: Iterable[Place], versions: Iterable[Version]) -> str:
-    """Return the sentence to follow "held back" unless all these packages are pinned on all these targets."""
+def caveat(tx: Tx, place: Place, versions: Iterable[Version]) -> str:
+    """Return the sentence to follow "held back" unless all these packages are pinned on the target."""
     packages = [version for version in versions if is_for_package_manager(version[0])]
-    return "" if all(are_pinned(tx, place, packages) for place in places) else ONLY_OURS
+    return "" if are_pinned(tx, place, packages) else ONLY_OURS
 
 
 def remember(tx: Tx, place: Place, spec: PatchSpec, report: PatchReport | None) -> None:

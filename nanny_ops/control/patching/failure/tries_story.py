@@ -98,7 +98,7 @@ def _cause(tries: Tries) -> str:
 
 
 def _caveat(tx: Tx, tries: Tries) -> str:
-    return pinning.caveat(tx, [status_update.place(tx, tries.patch)], tries.held)
+    return pinning.caveat(tx, status_update.place(tx, tries.patch), tries.held)
 
 
 def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
