@@ -15,14 +15,29 @@
   failed_when: false # none is there, or no dpkg
   check_mode: false
 
+- name: Check for records of pins
+  ansible.builtin.stat:
+    path: "{{ item }}"
+  loop: [/var/lib/nanny-agent-helper/pins, /var/lib/nannyagent/pins]
+  register: agent_pin_records
+
 - name: Read which pins were last seen
   ansible.builtin.command:
-    argv: [grep, --recursive, --no-messages, "--include=*.txt", "=",
-           /var/lib/nanny-agent-helper/pins, /var/lib/nannyagent/pins]
+    # Without /dev/null and a folder, grep would search the working directory.
+    argv: >-
+      {{ ["grep", "--recursive", "--text", "--include=*.txt", "=", "/dev/null"]
+         + agent_pin_records.results | selectattr("stat.exists") | map(attribute="item") | list }}
   register: agent_pins
   changed_when: false # read-only
-  failed_when: false # most nodes have none
+  failed_when: false # the next task reports it; the agent can still be removed
   check_mode: false
+
+- name: Say that the pins are unknown
+  ansible.builtin.debug:
+    msg: >-
+      The record of pins could not be read ({{ agent_pins.stderr or agent_pins.msg }}). Look for
+      /etc/apt/preferences.d/00-nanny-ops-downgrades on this node and in its guests.
+  when: agent_pins.rc not in [0, 1]
 
 - name: Name the pins that stay
   ansible.builtin.debug:
