@@ -21,7 +21,7 @@ _MOUNTED = re.compile(r"/mnt/pve/([^/,]+)")
 
 @dataclass(frozen=True)
 class Served:
-    """What other guests have on a guest."""
+    """What other guests have on a guest or a node."""
 
     #: The storages that take backups or hold disks of other guests; a share of ISO images is none of them.
     storages: list[str] = field(default_factory=list)
@@ -48,21 +48,25 @@ def served_by(tx: Tx, scope: str, vmid: int | None) -> Served:
     if guest is None or not own:
         return Served()
     others = [other for other in store.guests_of(tx, guest.team_id, scope) if other.vmid != vmid]
-    awake = [other for other in others if not _is_stopped(other)]
     if _is_stopped(guest):  # a copy has the static address of its original
+        awake = [other for other in others if not _is_stopped(other)]
         own = [storage for storage in own if not any(_is_server(other, storage) for other in awake)]
+    return _served(own, others)
+
+
+def served_by_node(tx: Tx, agent: Agent) -> Served:
+    """Return the storages that a node itself serves, as by NFS, and the running guests with disks on them."""
+    scope, of_node = agent.cluster_pk or agent.id, addresses.parsed([agent.primary_ip, *agent.all_ips])
+    own = [storage for storage in _remote(tx, scope) if of_node & addresses.parsed(storage.addresses or ())]
+    return _served(own, store.guests_of(tx, agent.team_id, scope)) if own else Served()
+
+
+def _served(own: list[RemoteStorage], others: list[Guest]) -> Served:
+    awake = [other for other in others if not _is_stopped(other)]
     unread = [other for other in awake if not _is_read(other)] if any(one.takes_disks for one in own) else []
     in_use = {name for other in others for name in _used_by(other)}
     names = {one.name for one in own if one.takes_backups or one.name in in_use or (one.takes_disks and unread)}
     return Served(sorted(names), [other for other in awake if names & _used_by(other)], unread)
-
-
-def clients_of_node(tx: Tx, agent: Agent) -> list[Guest]:
-    """Return the running guests with disks on a storage that a node itself serves, as by NFS."""
-    scope, own = agent.cluster_pk or agent.id, addresses.parsed([agent.primary_ip, *agent.all_ips])
-    names = {storage.name for storage in _remote(tx, scope) if own & addresses.parsed(storage.addresses or ())}
-    guests = store.guests_of(tx, agent.team_id, scope) if names else []
-    return [guest for guest in guests if not _is_stopped(guest) and names & _used_by(guest)]
 
 
 def unresolved(tx: Tx, scope: str) -> dict[str, str]:

@@ -138,6 +138,8 @@ def share(site: Site, server: str, kind: str = "qemu") -> None:
     storage = {"name": "nfs", "server": server, "addresses": [addresses[server]], "takes_disks": True}
     site.database.write_now(lambda tx: agent_store.change(tx, "pve1", all_ips=[addresses["pve1"]]))
     site.report("pve2", body={"remote_storages": [storage]})
+    for guest in site.by_vmid.values():
+        site.report(guest.name, body={"rootfs": "local:1"})
     site.report("web1", body={"rootfs": "local:1", "addresses": [addresses["web1"]]})
     site.report("web2", body={"rootfs": "nfs:1"})
     site.pve.add(100, kind, storage="thin")
@@ -212,3 +214,22 @@ def test_a_container_does_not_migrate_back_under_the_disks_of_a_client_that_has_
     site.report("web2", status="stopped")
     site.do("resume")
     assert site.after().outcome == "ok"
+
+
+@pytest.mark.parametrize(
+    ("server", "client", "reboots"),
+    [
+        ("web1", {}, False),
+        ("pve1", {}, False),
+        ("nas", {}, True),
+        ("web1", {"node": "pve1"}, True),
+        ("pve1", {"status": "stopped"}, True),
+    ],
+)
+def test_unknown_disks_may_be_on_the_node(site: Site, server: str, client, reboots: bool) -> None:
+    share(site, server)
+    site.report("web2", body={}, **client)
+    order(site)
+    site.run()
+    assert bool(site.begun("reboot")) is reboots
+    assert ("disks are unknown: web2." in dry_run(site, force=True)) is not reboots
