@@ -20,6 +20,8 @@ _MACHINE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?(?:\+pve(\d+))?")
 DrainAction = Literal["check", "evacuate", "start", "restore", "reboot-check"]
 READ_ONLY_ACTIONS = ("check", "reboot-check")
 GateName = Literal["quorum", "ha", "replication", "ceph", "tasks", "services", "room", "guests", "members"]
+#: The gates that a node evaluates itself.
+NODE_GATES: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
 #: ``waiting`` and ``unknown`` may pass by themselves; ``failed`` needs attention.
 GateState = Literal["ok", "waiting", "unknown", "failed"]
 Name = Annotated[str, MaxLen(255)]

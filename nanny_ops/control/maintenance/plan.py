@@ -13,13 +13,11 @@ from nanny_ops.control.maintenance.obstacle import (
     shortfall,
     space,
 )
-from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, Gate, GateName, gate
+from nanny_ops.protocol.drain import NODE_GATES, ClusterReading, DrainGuest, DrainPeer, Gate, gate
 from nanny_ops.protocol.maintenance import GuestPlacement, MaintenanceNode, MaintenanceOptions, Method
 from nanny_ops.protocol.text import duration
 from nanny_ops.protocol.text.plural import counted
 
-#: Gates that the agent evaluates; one that it does not report is unknown.
-REPORTED: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
 DOWNTIME_OPTION = "--allow-downtime"
 OUTDATED = (
     "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
@@ -45,7 +43,7 @@ def cluster_gates(reading: ClusterReading, *, rebooting: bool = True, allow_quor
     found = {item.name: item for item in reading.gates}
     missing = ["The agent has not reported it."]
     quorum = _quorum(reading, rebooting=rebooting, allow_loss=allow_quorum_loss)
-    return [quorum, *(found.get(name) or gate(name, missing, "unknown") for name in REPORTED)]
+    return [quorum, *(found.get(name) or gate(name, missing, "unknown") for name in NODE_GATES)]
 
 
 def running_here(reading: ClusterReading) -> list[DrainGuest]:

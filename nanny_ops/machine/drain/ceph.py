@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterator
 
-from nanny_ops.errors import ProxmoxError
+from nanny_ops.errors import MachineError, ProxmoxError
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.proxmox.row import Row
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS, Row
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.text.plural import counted, first_of
 
@@ -62,14 +62,18 @@ def has_osds_down(status: Row) -> bool:
 
 
 def lost_osds(cluster: ClusterAccess, status: Row) -> list[str]:
-    """Return a sentence on the OSDs that are down and out, of which no check speaks any more. Raises ProxmoxError."""
+    """Return a sentence on the OSDs that are down and out, of which no check speaks any more."""
     osds = _osd_counts(status)
     if osds["num_osds"] in (osds["num_up_osds"], osds["num_in_osds"]):
         return []
-    tree = [cluster.api.get(f"nodes/{cluster.node}/ceph/osd")["root"]]
-    for branch in tree:
-        tree.extend(branch.get("children") or ())
-    names = sorted({leaf["name"] for leaf in tree if leaf.get("status") == "down" and not leaf.get("in")})
+    try:
+        tree = [cluster.api.get(f"nodes/{cluster.node}/ceph/osd")["root"]]
+        for branch in tree:
+            tree.extend(branch.get("children") or ())
+        names = sorted({leaf["name"] for leaf in tree if leaf.get("status") == "down" and not leaf.get("in")})
+    except (MachineError, *PARSE_ERRORS):  # the tree has only the names, by which no gate decides
+        down = counted(osds["num_osds"] - osds["num_up_osds"], "OSD is", "OSDs are")
+        return [f"{down} down. The list of OSDs could not be read; see 'ceph osd tree down'."]
     return [f"Down, and taken out of Ceph: {first_of(names, _DETAILS)}."] if names else []
 
 

@@ -8,7 +8,7 @@ from nanny_ops.machine.drain import ceph, ceph_spare, ha_status
 from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.proxmox.task import READ_ONLY_TASKS
-from nanny_ops.protocol.drain import Gate, GateName, Votes, gate
+from nanny_ops.protocol.drain import NODE_GATES, Gate, GateName, Votes, gate
 
 UNREADABLE = (MachineError, *PARSE_ERRORS)
 SERVICES = ("pve-cluster", "pvedaemon", "pveproxy", "pvestatd")
@@ -23,8 +23,7 @@ _OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
 
 def read_gates(cluster: ClusterAccess, *, rebooting: bool = True) -> list[Gate]:
     """Judge HA, replication, Ceph, running tasks and this node's services."""
-    names: tuple[GateName, ...] = ("ha", "replication", "ceph", "tasks", "services")
-    return [read_gate(cluster, name, rebooting=rebooting) for name in names]
+    return [read_gate(cluster, name, rebooting=rebooting) for name in NODE_GATES]
 
 
 def read_gate(cluster: ClusterAccess, name: GateName, *, rebooting: bool = True) -> Gate:

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.lab.pve.state.cluster import Ceph
 from nanny_ops.machine.drain import ceph
 from nanny_ops.machine.drain.gate import read_gate
@@ -76,3 +77,18 @@ def test_proxmox_decides_which_checks_block_where_it_can(
         found = read_gate(pve.access(), "ceph")
         assert found.state == ("ok" if release in passes_on else "waiting")
         assert ("ceph health mute" in found.reason) == (release not in passes_on)
+
+
+@pytest.mark.parametrize(("up", "state", "text"), [(5, "ok", "1 OSD is down."), (4, "waiting", "2 OSDs are down.")])
+def test_an_unread_list_of_osds_is_named_and_decides_nothing(node: Node, monkeypatch, up, state, text) -> None:
+    node.state.ceph, get = Ceph(osds=6, osds_up=up, osds_in=5), node.api.get
+
+    def without_tree(path: str, **parameters):
+        if path.endswith("/ceph/osd"):
+            raise ProxmoxError("got timeout")
+        return get(path, **parameters)
+
+    monkeypatch.setattr(node.api, "get", without_tree)
+    found = read_gate(node, "ceph", rebooting=False)
+    assert found.state == state
+    assert f"{text} The list of OSDs could not be read" in found.reason
