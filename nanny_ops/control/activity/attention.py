@@ -157,13 +157,18 @@ def _ceph_and_ha(fleet: Overview) -> Iterator[Item]:
         shared, name = fleet.shared.get(cluster["id"]), short(cluster["cluster_name"])
         if shared is None or cluster["status"] == "unknown":
             continue
+        drained = fleet.in_maintenance.get(cluster["id"])
         if shared.is_degraded:
-            yield Item("bad", NODES, f"Ceph of cluster {name} is degraded", "; ".join(shared.ceph_checks))
-        if shared.has_noout:
+            title, checks = f"Ceph of cluster {name} is degraded", "; ".join(shared.ceph_checks)
+            if drained and (drained.rebooted or drained.step == "reboot"):  # it halts unless Ceph recovers
+                yield Item("warn", NODES, f"{title} during the maintenance of {short(drained.name)}", checks)
+            else:
+                yield Item("bad", NODES, title, checks)
+        if shared.has_noout and drained is None:
             advice = "Ceph rebuilds no lost copies until somebody runs 'ceph osd unset noout'."
             yield Item("warn", NODES, f"Ceph of cluster {name} has the flag noout", advice)
         for node in shared.in_ha_maintenance:
-            if (cluster["id"], node) in fleet.drained_nodes:  # the item of its maintenance has the mode
+            if (cluster["id"], node) in fleet.drained_nodes:  # its maintenance ends the mode, or names it
                 continue
             advice = f"HA places no guest there until 'ha-manager crm-command node-maintenance disable {short(node)}'."
             yield Item("warn", NODES, f"Node {short(node)} is in HA maintenance mode", advice, topic="maintenance")

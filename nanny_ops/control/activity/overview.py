@@ -59,6 +59,8 @@ MAX_SCHEDULES = 200
 MAX_TASKS = 100
 #: Failed orders that are read.
 MAX_FAILURES = 100
+#: The states in which a maintenance goes on by itself.
+AT_WORK = ("running", "aborting")
 
 
 @dataclass(frozen=True)
@@ -76,9 +78,11 @@ class Overview:
     maintenances: list[NamedOrder]
     #: By the id of each of those, and of one that was aborted by force: the settings and guests that it has left.
     left_by_maintenance: dict[str, list[str]]
-    #: The id of the cluster and the name of each node that a halted or paused maintenance has drained.
+    #: The id of the cluster and the name of each node that an open maintenance has drained.
     drained_nodes: set[tuple[str, str]]
-    #: Ceph and HA by the id of their cluster, except while a maintenance is at work there.
+    #: By the id of its cluster, the drained node on which a maintenance is at work.
+    in_maintenance: dict[str, MaintenanceNode]
+    #: Ceph and HA by the id of their cluster.
     shared: dict[str, SharedServices]
     schedules: list[Schedule]
     #: Upgrades that wait for a repair.
@@ -148,8 +152,9 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         rollouts=[row for row in stopped if row.id not in {told.id for told, _ in halts.values()}],
         maintenances=[row for row in maintenances if row.state in STOPPED],
         left_by_maintenance=_left(tx, progress),
-        drained_nodes=_drained_nodes(progress),
-        shared=_shared(tx, person, {found.scope for found in progress.values() if found.state == "running"}),
+        drained_nodes={(scope, node.name) for scope, node in _drained(progress, *STOPPED, *AT_WORK).items()},
+        in_maintenance=_drained(progress, *AT_WORK),
+        shared=_shared(tx, person),
         schedules=[schedule_view.with_forecast(tx, row, now) if row.state == "active" else row for row in schedules],
         waits=_waits(tx, person),
         history=history,
@@ -182,14 +187,14 @@ def _left(tx: Tx, progress: dict[str, maintenance_store.Progress]) -> dict[str, 
     }
 
 
-def _drained_nodes(progress: dict[str, maintenance_store.Progress]) -> set[tuple[str, str]]:
-    stopped = [found for found in progress.values() if found.state in STOPPED]
-    return {(found.scope, node.name) for found in stopped for node in found.nodes if node.drained}
+def _drained(progress: dict[str, maintenance_store.Progress], *states: str) -> dict[str, MaintenanceNode]:
+    chosen = [found for found in progress.values() if found.state in states]
+    return {found.scope: node for found in chosen for node in found.nodes if node.drained}
 
 
-def _shared(tx: Tx, person: Person, busy: set[str]) -> dict[str, SharedServices]:
+def _shared(tx: Tx, person: Person) -> dict[str, SharedServices]:
     clusters, _ = proxmox_store.cluster_page(tx, person.teams, fleet.MAX_ROWS, 0)
-    return {cluster.id: shared_services.of_cluster(cluster) for cluster in clusters if cluster.id not in busy}
+    return {cluster.id: shared_services.of_cluster(cluster) for cluster in clusters}
 
 
 def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) -> set[str]:

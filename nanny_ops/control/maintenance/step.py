@@ -30,6 +30,7 @@ from nanny_ops.control.patching.spec import PatchSummary, RebootProof
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
+from nanny_ops.protocol.agents.feature import REBOOT_CHECK
 from nanny_ops.protocol.drain import ClusterReading, Gate
 from nanny_ops.protocol.logic import not_running
 from nanny_ops.protocol.logic.drain_changes import NOOUT
@@ -376,16 +377,18 @@ def _start_at_rest(run: MaintenanceRun, node: MaintenanceNode) -> None:
     has_gone_down = (
         node.step == "reboot" and child is not None and child.started_at and child.outcome != Outcome.BLOCKED
     )
-    ends_noout = _may_have_noout(run, node) and (progress.state == "halted" or has_gone_down or node.step in RETURNING)
+    ends_noout = _may_clear_noout(run, node) and (progress.state == "halted" or has_gone_down or node.step in RETURNING)
     if (ends_noout or (rebooted and progress.interrupted)) and not maintenance_order.is_outdated(run, node):
         order = replace(maintenance_order.draft(run, node, "start"), expires_at=run.now + LATE_BOOT)
         progress.start, node.orders["settle"] = "tried", lifecycle.create(run.tx, order).id
 
 
-def _may_have_noout(run: MaintenanceRun, node: MaintenanceNode) -> bool:
+def _may_clear_noout(run: MaintenanceRun, node: MaintenanceNode) -> bool:
     if node.changed_settings is not None:
         return NOOUT in node.changed_settings
-    return shared_services.of(run.tx, maintenance_order.agent_of(run, node)).has_ceph
+    agent = maintenance_order.agent_of(run, node)
+    # An agent before 0.8.0 clears the flag only at the end of its restoration.
+    return REBOOT_CHECK in agent.features and shared_services.of(run.tx, agent).has_ceph
 
 
 def _must_start(run: MaintenanceRun, node: MaintenanceNode) -> bool:

@@ -16,7 +16,7 @@ ORDER_LABELS = {
 _DRAIN_LABELS = {
     "check": "Node check",
     "evacuate": "Node evacuation",
-    "start": "Start of guests and end of noout",
+    "start": "Partial restoration",
     "reboot-check": "Reboot check",
     "restore": "Return of guests",
 }

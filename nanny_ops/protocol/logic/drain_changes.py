@@ -38,7 +38,11 @@ def _settings(node: MaintenanceNode) -> list[str]:
     settings = node.changed_settings
     if settings is None:
         unknown = f"It is unknown which settings {node.name} has left changed."
-        return [f"{unknown} Check Ceph's flag noout and the HA maintenance mode.", *node.notes]
+        advice = (
+            "Check the HA maintenance mode, and Ceph's flag noout, which an agent before 0.8.0 keeps after a halt. "
+            "With that flag no lost copy is rebuilt; 'ceph osd unset noout' clears it."
+        )
+        return [f"{unknown} {advice}", *node.notes]
     found = []
     if NOOUT in settings:
         found.append(

@@ -5,6 +5,8 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
+from nanny_ops.machine.drain.journal import Journal
+from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import drain_changes
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
@@ -189,3 +191,32 @@ def test_a_halt_does_not_hide_the_ha_mode_of_another_node(site: Site) -> None:
     assert HA_MODE in status
     assert "pve3 is in HA maintenance mode" in status
     assert "pve1 is in HA maintenance mode" not in status
+
+
+@pytest.mark.usefixtures("ceph")
+@pytest.mark.parametrize("step", ["patch", "reboot"])
+def test_a_running_maintenance_hides_only_its_own_settings(site: Site, step: str) -> None:
+    admin = Admin(site)
+    site.patch("pve1")
+    site.reach(step)
+    ceph = {"health": "HEALTH_WARN", "checks": ["OSDMAP_FLAGS: noout flag(s) set"], "degraded_objects": 48}
+    modes = [{"kind": "lrm", "node": name, "status": f"{name} (maintenance mode, Sat)"} for name in ("pve1", "pve3")]
+    site.report("main", body={"ceph": ceph, "ha": [{"id": f"lrm:{mode['node']}", **mode} for mode in modes]})
+    status = admin.status()
+    assert "main is degraded" in status
+    assert ("during the maintenance of pve1" in status) is (step == "reboot")
+    assert "pve3 is in HA maintenance mode" in status
+    assert "pve1 is in HA maintenance mode" not in status
+    assert "has the flag noout" not in status
+
+
+def test_the_flag_that_an_older_agent_keeps_is_named(site: Site, ceph: Ceph, monkeypatch: pytest.MonkeyPatch) -> None:
+    admin, features = Admin(site), [name for name in ANNOUNCED if name != REBOOT_CHECK]
+    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=features))
+    monkeypatch.setattr(Journal, "settings", None)
+    site.report("main", body={"ceph": {"health": "HEALTH_OK"}})
+    site.machines["pve1"].service_changes = [SOCKET]
+    site.patch("pve1")
+    assert (site.after().state, ceph.flags) == ("halted", {"noout"})
+    for text in (admin.mails()[-1], admin.status()):
+        assert "'ceph osd unset noout'" in text
