@@ -21,11 +21,9 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode, *, is_halted:
     orders = {"patch": node.orders["scan"]} | node.orders if "scan" in node.orders else node.orders
     step = "reboot" if node.patched else "patch"
     last = order_store.find(tx, orders[step]) if step in orders else None
-    state, outcome = {"done": "succeeded"}.get(node.state, node.state), ""
+    state, outcome = state_of(node, is_halted=is_halted), ""
     if last is not None and last.status in {Status.FAILED, Status.EXPIRED} and last.outcome != Outcome.BLOCKED:
         state, outcome = "failed", last.outcome or ""
-    elif state == "running" and is_halted:
-        state = "pending"
     elif state == "failed" and node.drained:
         state = state_after_force(node)
     elif state == "failed" and node.patched:  # a node that has its guests back fails only for its kernel
@@ -35,6 +33,13 @@ def judge(tx: Tx, maintenance: StoredOrder, node: MaintenanceNode, *, is_halted:
         state, outcome = "missed", Outcome.PARTIAL if is_futile else Outcome.BLOCKED
     facts = Facts(reboot_rule=request.reboot, state=state, step=step, outcome=outcome, reason=node.reason)
     return patch_verdict.judge_target(tx, maintenance.team_id, orders, facts)
+
+
+def state_of(node: MaintenanceNode, *, is_halted: bool) -> str:
+    """Return the state of a node, as of a rollout's target."""
+    if node.state == "running" and is_halted:
+        return "pending"
+    return "succeeded" if node.state == "done" else node.state
 
 
 def state_after_force(node: MaintenanceNode) -> str:

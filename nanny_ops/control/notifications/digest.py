@@ -9,6 +9,7 @@ from typing import Any
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import message
 from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.message import Message
@@ -36,7 +37,7 @@ def of_subject(
     """Return the report of work that is over; None if the target has had it, and nothing has happened since."""
     children = report_store.children(tx, subject.team_id, subject.parent_id, subject.run)
     report = report_service.build(tx, subject, settings, now, children)
-    key = _message_id(target_id, report, children)
+    key = _message_id(target_id, subject, report, children)
     if notification_store.has_message(tx, target_id, key):
         return None
     path = f"/console/reports/{report.id}"
@@ -68,15 +69,19 @@ def _without_preparations(children: Sequence[Child]) -> list[Child]:
     ]
 
 
-def _message_id(target_id: str, report: WorkReport, children: Sequence[Child]) -> str:
-    """Return an ID that changes only if another order has run, or another target has failed."""
+def _message_id(target_id: str, subject: Subject, report: WorkReport, children: Sequence[Child]) -> str:
+    """Return an ID that changes only if another order has run, another target has failed, or a node is given up."""
     ran = sorted((child.id, child.outcome) for child in children if child.started_at and not child.is_probe)
     failed = sorted(
         item.name
         for item in report.targets
         if item.result == Result.FAILED_LATER or (item.verdict and item.verdict.reason("failed_later", "check_worse"))
     )
-    return f"msg-{uuid.uuid5(uuid.NAMESPACE_URL, repr([target_id, report.id, ran, failed]))}"
+    parts = [target_id, report.id, ran, failed]
+    if subject.parent and subject.parent.kind == "maintenance" and subject.state == "aborted":
+        # A forced abort runs no order, and nothing restores its node any more.
+        parts += [node.name for node in maintenance_store.progress_of(subject.parent).nodes if node.drained]
+    return f"msg-{uuid.uuid5(uuid.NAMESPACE_URL, repr(parts))}"
 
 
 def _record(tx: Tx, subject: Subject, event: Event) -> dict[str, Any]:

@@ -135,8 +135,7 @@ def _planned(tx: Tx, subject: Subject) -> Iterator[tuple[str, _Facts]]:
         return
     if subject.parent.kind == "maintenance":
         for node in maintenance_store.progress_of(subject.parent).nodes:
-            halts = node.state == "running" and subject.state == "halted"
-            state: str = "succeeded" if node.state == "done" else "pending" if halts else node.state
+            state = maintenance_verdict.state_of(node, is_halted=subject.state == "halted")
             verdict = maintenance_verdict.of(tx, subject.parent, node)
             if state == "failed" and node.drained and not verdict.is_at_least("failed"):
                 state = maintenance_verdict.state_after_force(node)

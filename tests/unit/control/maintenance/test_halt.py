@@ -220,3 +220,17 @@ def test_the_flag_that_an_older_agent_keeps_is_named(site: Site, ceph: Ceph, mon
     assert (site.after().state, ceph.flags) == ("halted", {"noout"})
     for text in (admin.mails()[-1], admin.status()):
         assert "'ceph osd unset noout'" in text
+
+
+@pytest.mark.usefixtures("ceph")
+def test_a_forced_abort_after_a_halt_is_mailed_with_all_that_stays(site: Site) -> None:
+    admin = Admin(site)
+    site.machines["pve1"].service_changes = [SOCKET]
+    site.patch("pve1")
+    assert site.after().state == "halted"
+    earlier = admin.mails()
+    site.do("abort", force=True)
+    site.run()
+    (mail,) = (one for one in admin.mails() if one not in earlier)
+    for text in ("aborted", HA_MODE, AWAY):
+        assert text in mail
