@@ -85,7 +85,7 @@ def _as_success(result: PatchResult, patch: PatchOperation, target: Target | Non
         lines.append("It was rebooted.")
     facts = [Fact("Afterwards", lines)] if lines else []
     return replace(
-        result, tone=tone, title="The packages were downgraded." if patch.downgrade else INSTALLED, facts=facts
+        result, tone=tone, title="The older versions are installed." if patch.downgrade else INSTALLED, facts=facts
     )
 
 
