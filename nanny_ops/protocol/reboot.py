@@ -60,6 +60,8 @@ class RebootRecord:
     force: bool = False
     #: Whether it follows the patch of a rollout or node maintenance, and is refused if the next boot cannot be checked.
     after_patch: bool = False
+    #: Of a guest after its patch: the storages that it serves. It is not rebooted while a backup may write to one.
+    served_storages: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

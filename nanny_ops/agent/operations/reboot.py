@@ -29,6 +29,7 @@ class Reboot(JobOperation[RebootRecord]):
             allow_quorum_loss=record.allow_quorum_loss,
             force=record.force,
             after_patch=record.after_patch,
+            served_storages=record.served_storages,
         )
 
     def result(self, order: Order, finding: Finding) -> RebootResult:

@@ -78,7 +78,10 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     def on_start_request(self, tx: Tx, order: StoredOrder, now: datetime) -> tuple[StoredOrder, str]:
         """Let nodes that depend on each other reboot in turn: one that is shutting down still counts in a check."""
         agent = _unforced_node(tx, order)
-        if agent is None or agent.cluster_pk is None or not shared_services.of(tx, agent).bind_nodes:
+        if agent is None or agent.cluster_pk is None:
+            return order, ""
+        # The inventory may lack Ceph or HA, so a reboot that nobody attends always waits.
+        if not (order.request_as(RebootSpec).keep_quorum or shared_services.of(tx, agent).bind_nodes):
             return order, ""
         lease_store.lock_target(tx, agent.cluster_pk, "host")
         other = reboot_store.rebooting_node(tx, agent.cluster_pk, now)
@@ -123,6 +126,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
             keep_quorum=spec.keep_quorum,
             allow_quorum_loss=spec.allow_quorum_loss,
             after_patch=spec.after_patch,
+            served_storages=spec.served_storages,
             force=spec.force,
         )
 

@@ -197,6 +197,8 @@ class RebootSpec:
     allow_quorum_loss: bool = False
     #: Whether it is the step of a rollout or node maintenance.
     after_patch: bool = False
+    #: Of a guest after its patch: the storages that it serves. It is not rebooted while a backup may write to one.
+    served_storages: list[str] = field(default_factory=list)
     #: The kernel that a host is expected to start; None if that is unknown.
     kernel: str | None = None
 

@@ -6,7 +6,6 @@ from typing import NamedTuple
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.rollouts import window
 from nanny_ops.control.rollouts.state import Run
 from nanny_ops.control.rollouts.store import rollout_store
@@ -50,7 +49,7 @@ def find(run: Run, target: Target, machine: Candidate) -> Wait | None:
 def met_by(child: StoredOrder) -> Wait:
     """Return the lock that an order has met; one whose name its result does not tell counts as a backup's."""
     lock = order_end.lock_met(child.outcome or "", child.reason)
-    if not lock and child.kind == "patch" and child.request_as(PatchSpec).served_storages:
+    if not lock and child.request.get("served_storages"):  # of a patch or a reboot
         return Wait(BACKUP, f"It waits behind the other targets. {child.reason}")
     return _wait_for(lock or BACKUP)
 

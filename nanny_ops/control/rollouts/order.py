@@ -7,6 +7,7 @@ from typing import Any
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.capability import APPROVED_PLANS, supports
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet import missing_agent
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.orders import order_service
@@ -44,6 +45,8 @@ def draft(
         draft = order_service.draft_step(tx, person, "reboot", agent, reboot, now)
         spec["keep_quorum"] = machine.guest is None and agent.cluster_pk is not None
         spec["after_patch"] = True
+        if served := storage_server.served_by(tx, machine.place[0], draft.vmid).storages:
+            spec["served_storages"] = served
     else:
         kind = ContinuingPatch if request.continues or step == "probe" else PatchRequest
         patch = kind(**vars(request.policy), agent_id=agent.id, vmid=vmid)

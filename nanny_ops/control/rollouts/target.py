@@ -44,7 +44,7 @@ from nanny_ops.protocol.operation import OPEN, Outcome, Status
 WITHDRAWN = "Withdrawn by its rollout before it began."
 #: A guest that is still stopped this long after it was first seen so is not just being restarted.
 RESTART = timedelta(minutes=2)
-#: For how long a reboot relies on its patch having seen no backup that writes to the guest.
+#: For how long after its patch a storage server is rebooted; its ring must not wait for the end of a long backup.
 NO_BACKUP_FOR = timedelta(minutes=5)
 
 

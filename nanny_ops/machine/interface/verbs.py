@@ -289,6 +289,8 @@ class RebootJob:
     guest: Literal["lxc", "qemu"] = "lxc"
     #: Whether it follows a patch of ours, and is therefore refused if the next boot cannot be checked.
     after_patch: bool = False
+    #: Of a guest after its patch: the storages that it serves. It is not rebooted while a backup may write to one.
+    served_storages: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

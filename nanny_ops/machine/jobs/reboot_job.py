@@ -28,9 +28,10 @@ from nanny_ops.machine.procedure import start_check
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.next_boot import NextBoot
 from nanny_ops.machine.proxmox import pending as pending_settings
-from nanny_ops.machine.proxmox import power
+from nanny_ops.machine.proxmox import power, storage_server
 from nanny_ops.machine.proxmox.guest_location import HERE, Guest
 from nanny_ops.machine.proxmox.pvesh import Pvesh
+from nanny_ops.machine.proxmox.row import PARSE_ERRORS
 from nanny_ops.machine.proxmox.task import PACE, Api, Pace
 from nanny_ops.machine.run import ProcessResult, run
 from nanny_ops.machine.system import atomic_file, boot, boot_marker
@@ -205,6 +206,7 @@ class RebootRun:
                 status = self._require_ready(guest)
                 if refusal := self._refusal_by_checks():
                     return refusal
+                self._require_no_backup()
                 self._reboot_guest(guest, status)
             except ProxmoxError as error:
                 return self._refusal(guest, error)
@@ -246,6 +248,17 @@ class RebootRun:
             raise ProxmoxError(obstacle)
         start_check.check_node(self.api, guest)
         return status
+
+    def _require_no_backup(self) -> None:
+        """Check that no backup writes to a storage which the guest serves. Raises ProxmoxError."""
+        if not self.job.served_storages:
+            return
+        try:
+            backup = storage_server.running_backup(self.api, self.job.served_storages)
+        except (MachineError, *PARSE_ERRORS) as error:
+            raise ProxmoxError(f"It is unknown whether a backup writes to this guest: {error}") from error
+        if backup:
+            raise ProxmoxError(backup, lock="backup")
 
     def _reboot_guest(self, guest: Guest, status: Mapping[str, Any]) -> None:
         """Reboot a guest, and journal how far that got. Raises ProxmoxError if nothing was begun."""

@@ -211,8 +211,8 @@ def _written(job: Job) -> bytes:
     for snapshot in order.get("snapshots", ()):
         if not snapshot["images"]:
             del snapshot["images"]
-    for name in ("start", "after_patch", "guards_state", "is_unattended"):
-        if order.get(name) is False:
+    for name in ("start", "after_patch", "guards_state", "is_unattended", "served_storages"):
+        if name in order and not order[name]:
             del order[name]
     if isinstance(job, DrainJob) and not job.spec.without_reboot:
         del order["spec"]["without_reboot"]

@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import reboot_dry_run
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.patching import reboot
 from nanny_ops.errors import Conflict
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
@@ -82,6 +83,16 @@ def test_nodes_that_depend_on_each_other_reboot_in_turn(site: Site, body, fields
     if at_once == 1:
         site.run()
         assert site.begun("reboot") == ["pve1", "pve2"]
+
+
+@pytest.mark.parametrize("is_unattended", [True, False])
+def test_an_unattended_reboot_waits_its_turn_whatever_the_inventory_knows(site: Site, is_unattended: bool) -> None:
+    order(site)
+    site.run(1)
+    second = order(site, "pve2")
+    second.request["keep_quorum"] = is_unattended
+    _, reason = site.database.write_now(lambda tx: reboot.KIND.on_start_request(tx, second, site.now))
+    assert ("pve1 is rebooting" in reason) is is_unattended
 
 
 def test_a_reboot_in_another_cluster_is_not_waited_for(site: Site) -> None:

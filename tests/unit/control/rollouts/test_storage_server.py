@@ -11,7 +11,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.core import agents
 from nanny_ops.control.dependencies import storage_server
 from nanny_ops.control.fleet.store import storage_store
-from nanny_ops.control.patching import served_storages
+from nanny_ops.control.patching import reboot, served_storages
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.release_upgrades import upgrade
@@ -130,6 +130,18 @@ def test_a_late_reboot_does_not_rely_on_what_the_patch_saw(sim: SimulatedFleet, 
     sim.report("db", lock=None)
     sim.run()
     assert (sim.begun(), sim.begun("reboot")) == (["db"], rebooted)
+
+
+@pytest.mark.parametrize(("refusals", "is_left"), [(1, False), (20, True)])
+def test_its_reboot_waits_only_for_a_short_backup(sim: SimulatedFleet, refusals: int, is_left: bool) -> None:
+    serve(sim, PBS)
+    sim.machines["db"].prevented = {"reboot": [("blocked", "locked")] * refusals}
+    key = sim.start(**DB, reboot="always")
+    sim.run()
+    first = next(job.order for job in sim.jobs if job.order.kind == "reboot")
+    assert reboot.KIND.to_record(first).served_storages == ["pbs"]
+    assert sim.targets(key)["db"].reason.startswith("Patched, but not rebooted.") is is_left
+    assert (sim.targets(key)["db"].state == "succeeded") is not is_left
 
 
 def test_a_rollout_outwaits_a_backup_that_the_job_has_met(sim: SimulatedFleet) -> None:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -15,7 +16,7 @@ from nanny_ops.machine.jobs.reboot_job import RebootRun, shutdown_seconds
 from nanny_ops.machine.launch import job_store, pending_start
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.next_boot import NextBoot
-from nanny_ops.machine.proxmox import quorum
+from nanny_ops.machine.proxmox import quorum, storage_server
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.system import boot
@@ -342,3 +343,20 @@ def test_a_reboot_by_hand_is_stored_as_earlier_releases_seal_it(tmp_path: Path) 
     assert "after_patch" not in (Stage(tmp_path / "by-hand").directory / "order.json").read_text()
     after_patch = Stage(tmp_path / "patched", job=replace(GUEST, after_patch=True))
     assert job_store.read_order(after_patch.directory) == after_patch.job
+
+
+@pytest.mark.parametrize(
+    ("served", "answer", "end"),
+    [
+        (["pbs"], "A backup is writing.", StepEnd.LOCKED),
+        (["pbs"], ProxmoxError("got timeout"), StepEnd.NODE_NOT_READY),
+        (["pbs"], "", None),
+        ([], "A backup is writing.", None),
+    ],
+)
+def test_a_storage_server_is_not_shut_down_during_a_backup(tmp_path: Path, monkeypatch, served, answer, end) -> None:
+    monkeypatch.setattr(storage_server, "running_backup", Mock(side_effect=[answer]))
+    stage = Stage(tmp_path, job=replace(GUEST, served_storages=served))
+    result = stage.execute()
+    assert (result.outcome, stage.begun) == (("blocked", False) if end else ("ok", True))
+    assert end is None or result.end == end
