@@ -42,7 +42,7 @@ def remember(
 
 def untested_installed(report: PatchReport) -> list[str]:
     """Return the packages that were let through without a test, except those whose installation has failed."""
-    left = {item.name for item in report.left}
+    left = {item.name for item in report.left if item.why != "pinned"}  # a pin keeps out only a still newer version
     return [name for name in report.untested if name not in left]
 
 
