@@ -140,7 +140,7 @@ class _Course:
             progress.guilty, progress.on_trial = progress.downgraded, []
         if not progress.symptoms:
             progress.symptom = "ended"
-            self._succeed("The symptom has ended." if progress.guilty else "The check shows no symptom.")
+            self._succeed(ending.ended(self._machine, progress))
         elif restarts := self._note_restarts():
             progress.symptom = "unknown"
             if self._spec.search:
@@ -157,7 +157,7 @@ class _Course:
         progress = self._progress
         unread = symptoms.unread_probe(self._tx, check, progress.symptoms)
         has_looked = check.outcome in (*GOOD, Outcome.PARTIAL) and not unread
-        why, undo = ending.not_known(check, unread), ending.how_to_undo(self._machine, progress)
+        why, undo = ending.not_known(check, unread), ending.how_to_undo(self._machine, progress.on_trial)
         if not self._spec.search:
             self._succeed(f"{why} 'nanny-ops patch {self._machine.named} --dry-run' checks again. {undo}".strip())
         elif has_looked and self._now < progress.changed_at + PATIENCE:

@@ -73,13 +73,24 @@ def not_known(check: StoredOrder, unread_probe: str) -> str:
     return f"{start}: the check has no result. {check.reason}".strip()
 
 
-def how_to_undo(machine: Machine, progress: Progress) -> str:
+def how_to_undo(machine: Machine, updates: Sequence[RecentUpdate]) -> str:
     """Return the offer to install the updates again whose downgrade no check could judge; empty without any."""
-    if not progress.on_trial:
+    if not updates:
         return ""
-    again = downgrade_offer.reinstall_command(machine.named, progress.on_trial, is_excluded=machine.is_excluded)
-    is_fix = any(package.security for one in progress.on_trial for package in one.packages)
+    again = downgrade_offer.reinstall_command(machine.named, updates, is_excluded=machine.is_excluded)
+    is_fix = any(package.security for one in updates for package in one.packages)
     return f"If the downgrade has not helped, '{again}' installs the {'security fix' if is_fix else 'update'} again."
+
+
+def ended(machine: Machine, progress: Progress) -> str:
+    """Return the result once no symptom is left. An earlier downgrade may be needless, or have ended another fault."""
+    if not progress.guilty:
+        return "The check shows no symptom."
+    lines, own = ["The symptom has ended."], {one.source for one in progress.downgraded}
+    for update in machine.downgraded:
+        if update.source not in own and downgrade_offer.is_plain_name(update.source):
+            lines += [f"The earlier downgrade of {update.source} is still in place.", how_to_undo(machine, [update])]
+    return " ".join(lines)
 
 
 def choose_yourself(machine: Machine) -> str:

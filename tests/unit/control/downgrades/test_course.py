@@ -83,6 +83,15 @@ def test_the_wrong_package_fails_and_the_story_offers_the_search(node: Node) -> 
     assert node.story().way_back == "nanny-ops patch downgrade 100 --search"
 
 
+def test_a_successful_search_names_an_earlier_downgrade_that_is_still_in_place(node: Node) -> None:
+    node.monday("nginx")
+    node.downgrade("openssl")
+    reason = node.downgrade(search=True)["reason"]
+    assert "The symptom has ended. The earlier downgrade of openssl is still in place." in reason
+    assert "--include-held libssl3,openssl' installs the security fix again." in reason
+    assert "earlier downgrade of nginx" not in reason
+
+
 def test_a_moment_without_a_crash_is_no_proof_of_its_end(node: Node) -> None:
     node.signal = "process"
     node.monday("nginx")
