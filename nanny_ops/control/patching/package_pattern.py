@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.updater import is_application
 
 #: The architecture that apt appends after a colon, and rpm after a dot.
@@ -37,7 +38,7 @@ def first_match(name: str, patterns: Collection[str]) -> str | None:
     """Return the name itself if it is among the patterns, else the first that matches it, in any architecture."""
     if name in patterns:
         return name
-    bare = bare_name(name)
+    bare = name.rpartition(":")[0] if is_image(name) else bare_name(name)  # and an image with any tag
     return next((pattern for pattern in patterns if fnmatchcase(name, pattern) or fnmatchcase(bare, pattern)), None)
 
 
@@ -55,5 +56,5 @@ def suggest(pattern: str, known: Collection[str]) -> str:
 
 
 def bare_name(name: str) -> str:
-    """Return the name of a package without its architecture."""
-    return name if is_application(name) else ARCHITECTURE.sub("", name)
+    """Return the name of a package without its architecture; an image keeps its tag."""
+    return ARCHITECTURE.sub("", name) if is_for_package_manager(name) else name

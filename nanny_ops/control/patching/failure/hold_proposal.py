@@ -73,7 +73,7 @@ def _of_order(
         alone = guest if not waiting or (name, version) in proven else None
         held = [hold.package for hold in holds if hold.scope == "fleet" or (alone and hold.object == alone.id)]
         reason = f"{short(version)} was rolled back on {where}"
-        pattern = bare_name(name) if is_for_package_manager(name) else name
+        pattern = bare_name(name)
         words = [pattern, *(("--guest", str(alone.vmid)) if alone else ()), "--reason", reason]
         if not first_match(name, held):
             yield ProposedHold(

@@ -24,7 +24,6 @@ from nanny_ops.control.rollouts import api as rollout_api
 from nanny_ops.control.rollouts import plan as rollout_plan
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
-from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.rollout import RebootRule, RolloutPlan
 
@@ -96,7 +95,7 @@ async def _show(visit: Visit, guests: Guests, choice: Choice) -> Response:
         widest = await _plan(visit, guests, Choice(images=True, updaters=True, security_only=choice.security_only))
         held = widest.held_suspects()
         # A suspect may be held for only one of several guests, so their exclusions stay.
-        left_out = [name for name in choice.exclude if len(guests) > 1 or name not in map(_pattern, held)]
+        left_out = [name for name in choice.exclude if len(guests) > 1 or name not in map(bare_name, held)]
         plan = await _plan(visit, guests, choice.model_copy(update={"exclude": left_out}))
     except ValidationFailed as error:
         obstacle = rollout_plan.left_out_reason(error) if len(guests) == 1 else error.problem
@@ -147,10 +146,6 @@ async def _start(visit: Visit, guests: Guests, choice: Choice) -> Response:
     except ValidationFailed as error:
         raise Conflict(f"Nothing was ordered. {rollout_plan.left_out_reason(error)}") from None
     return visit.redirect(f"/console/rollouts/{rollout.id}?follow=true")
-
-
-def _pattern(name: str) -> str:
-    return name if is_image(name) else bare_name(name)
 
 
 async def _plan(visit: Visit, guests: Guests, choice: Choice) -> RolloutPlan:

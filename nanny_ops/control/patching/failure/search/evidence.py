@@ -13,7 +13,7 @@ def pool_of(ranking: Ranking, changes: Sequence[PackageChange], source_names: Ma
     """Return the pool of ranked changes; ``source_names`` has the source package of each installed package."""
     sources: dict[tuple[str, str], Source] = {}
     for name, version in ranking.versions:
-        source = source_names.get(bare_name(name)) or bare_name(name) if is_for_package_manager(name) else name
+        source = source_names.get(bare_name(name)) or bare_name(name)
         sources.setdefault((source, version), []).append((name, version))
     pool = Pool(sources=list(sources.values()))
     new = dependencies(changes)

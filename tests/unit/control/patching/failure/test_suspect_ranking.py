@@ -64,3 +64,8 @@ def test_a_service_s_own_package_is_one_of_the_updates_that_it_uses(first: str, 
     changes = [PackageChange(name=name, version=f"1-{name}") for name in ("lib", "app", "vim")]
     ranking = rank(changes, [Suspect(name="app", why=first), Suspect(name="lib", why=second)], ())
     assert [name for name, _ in ranking.candidates] == names
+
+
+def test_another_tag_of_a_suspected_image_is_not_suspected_with_it() -> None:
+    guilty, innocent = ("image:postgres:16", "sha256:1"), ("image:postgres:15", "sha256:2")
+    assert rank(changes(guilty, innocent), [Suspect(name=guilty[0], why="image")], ()).likeliest == [guilty]
