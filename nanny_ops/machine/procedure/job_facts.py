@@ -282,7 +282,7 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     chosen_images: list[RecentUpdate] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.
     pins: list[str] | None = None
-    #: Of the latter: its cause, and a sentence on each suspect that was tried in vain.
+    #: Of an automatic downgrade: its cause, and a sentence on each suspect that was tried in vain.
     breakdown: Breakdown | None = None
     downgrades_in_vain: list[str] = field(default_factory=list)
     #: How often the script was started for that, and the name of the last run that has changed packages.
