@@ -155,17 +155,18 @@ class ImageUpdate:
         """Return the name of the image, with its versions if they are known."""
         return f"{self.image} ({change})" if (change := self.change()) else self.image
 
-    def describe(self, *, rolled_back: bool | None) -> str:
+    def describe(self, *, rolled_back: bool | None, is_downgrade: bool = False) -> str:
         """Return what happened, in a few words."""
         if self.why:
             return WHY_LEFT["current"] if self.why == "current" else f"left: {WHY_LEFT.get(self.why, self.why)}"
         old, new = image_label.version(self.old_version), image_label.version(self.version)
         if old and old == new:
-            old, new = "", f"a new build of {new}"
+            old, new = "", f"the previous build of {new}" if is_downgrade else f"a new build of {new}"
         new = new or image_name.short(self.digest)
         if rolled_back:
             return f"rolled back from {new} to {old}" if old else f"rolled back from {new}"
-        return f"updated from {old} to {new}" if old else f"updated to {new}"
+        verb = "downgraded" if is_downgrade else "updated"
+        return f"{verb} from {old} to {new}" if old else f"{verb} to {new}"
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -25,6 +25,7 @@ from nanny_ops.protocol.regression import (
 )
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.release_upgrade import ReleaseReport
+from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import MAX_UPDATERS, TROUBLE, Updater, UpdaterResult, VersionFile
 
 Word = Annotated[str, MaxLen(64)]
@@ -454,6 +455,22 @@ class PatchReport:
         images = [item.image for item in self.images if item.why in _FAILED_IMAGE]
         applications = [item.name for item in self.updater_results if item.why in _FAILED_UPDATER]
         return list(dict.fromkeys([*images, *applications]))
+
+    def describe_failed_updates(self) -> str:
+        """Return a clause on those; empty without any. A tag that could not be pulled may have had no update."""
+        unknown = {item.image for item in self.images if item.why in ("not_pulled", "no_room") and not item.digest}
+        clauses = []
+        if failed := [name for name in self.failed_updates() if name not in unknown]:
+            clauses.append(f"the update of {first_of(failed, 5)} failed")
+        if unknown:
+            clauses.append(f"the check for an update of {first_of(sorted(unknown), 5)} failed")
+        return ", and ".join(clauses)
+
+    def repaired(self) -> list[str]:
+        """Return the unfinished work of the package manager that the job has repaired, unless that was undone."""
+        if self.interrupted is None or not self.interrupted.repaired or self.rolled_back:
+            return []
+        return [self.interrupted.what]
 
     def cautions_of(self, code: str) -> list[Caution]:
         """Return the script's warnings with a code."""

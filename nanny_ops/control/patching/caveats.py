@@ -69,5 +69,5 @@ def sentence(caveat: str, patches: Sequence[StoredOrder]) -> str:
 
 def what_has_failed(report: PatchReport | None) -> str:
     """Return a sentence on the images and applications whose update has failed; empty if none has."""
-    failed = report.failed_updates() if report else []
-    return f"The update of {join_names(failed)} failed." if failed else ""
+    failed = report.describe_failed_updates() if report else ""
+    return f"{failed[0].upper()}{failed[1:]}." if failed else ""

@@ -106,8 +106,7 @@ def _done(order: PatchOperation) -> str:
     if order.release_upgrade is not None:
         verb = "upgraded to" if order.outcome == Outcome.OK else "already runs"
         return f"{verb} Debian {order.release_upgrade.to}"
-    if order.report is not None and (failed := order.report.failed_updates()):
-        failure = f"the update of {first_of(failed, NAMED)} failed"
+    if order.report is not None and (failure := order.report.describe_failed_updates()):
         return f"{failure}; the rest was patched" if order.outcome == Outcome.OK else failure
     nothing = "no package has an update" if _has_more_than_packages(order) else "nothing to update"
     if order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
@@ -197,6 +196,7 @@ def _changes(order: PatchOperation) -> Iterator[str]:
     if report.rehearsal is not None and report.rehearsal.result == "passed":
         yield report.rehearsal.summary()
     named = {
+        "Repaired": report.repaired(),
         "Updated": order.updated_applications,
         "New images": sorted({item.headline() for item in report.images if not item.why}),
         "Release notes": sorted({item.link for item in report.images if item.link and not item.why}),

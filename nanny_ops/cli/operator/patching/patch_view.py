@@ -99,12 +99,7 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         print()
         show(packages, PACKAGES, as_json=False, title=_title(operation))
     if (report := operation.report) is not None and report.images:
-        print()
-        rows = [
-            asdict(item) | {"result": item.describe(rolled_back=report.rolled_back), "link": item.link}
-            for item in report.images
-        ]
-        show(rows, IMAGE_COLUMNS, as_json=False, title="Container images")
+        _show_images(report, is_downgrade=operation.downgrade is not None)
     if report is not None:
         breakage = operation.verdict.breakage if operation.verdict else None
         quoted = [breakage.line] if breakage else []  # the verdict has it
@@ -121,6 +116,15 @@ def show_order(operation: PatchOperation, *, as_json: bool, where: str = "") -> 
         refusals = upgrade.readiness.refusals(upgrade.overridden) if upgrade.readiness else []
         for line in (*readiness_view.check_lines(refusals), *readiness_view.check_lines(upgrade.to_do, "Left to do")):
             print(line)
+
+
+def _show_images(report: PatchReport, *, is_downgrade: bool) -> None:
+    rows = []
+    for item in report.images:
+        result = item.describe(rolled_back=report.rolled_back, is_downgrade=is_downgrade)
+        rows.append(asdict(item) | {"result": result, "link": item.link})
+    print()
+    show(rows, IMAGE_COLUMNS, as_json=False, title="Container images")
 
 
 def _show_evidence(evidence: Sequence[SavedEvidence]) -> None:
@@ -250,6 +254,7 @@ def _show_report(report: PatchReport, *, is_explained: bool, is_rebooted: bool) 
         "also noticed": report.changed_services(lost=False),
         "services and ports": "as before" if report.service_changes == [] and not unhealthy else None,
         **(report.watch.facts() if report.watch else {}),
+        "repaired": report.repaired(),
         "restarted": report.restarted,
         "to be restarted": None if is_rebooted else report.to_restart(),
         "new files beside": report.conffiles,

@@ -5,9 +5,12 @@ from datetime import timedelta
 
 import pytest
 
+from nanny_ops.cli.operator.patching import patch_result, patch_wait
 from nanny_ops.cli.operator.patching.patch_view import idle_notice, show_order, summary
+from nanny_ops.protocol.application import ImageUpdate
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.patch import PackageChange, PatchOperation
-from nanny_ops.protocol.patch_report import PatchReport, Protection, SavedEvidence
+from nanny_ops.protocol.patch_report import Interrupted, PatchReport, Protection, SavedEvidence
 from nanny_ops.protocol.text.clock import now, stamp
 from nanny_ops.protocol.verdict import CODES, TargetVerdict, VerdictReason
 from tests.unit.client.test_response import ORDER
@@ -147,3 +150,40 @@ def test_guest_that_lost_a_service_gets_the_command_for_its_rollback() -> None:
 def test_notes_are_sentences_and_no_list(capsys: pytest.CaptureFixture[str]) -> None:
     show_order(replace(ENDED, report=PatchReport(notes=["Run it as root.", "A hook failed."])), as_json=False)
     assert "Run it as root. A hook failed." in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("old", "words"), [("2.0", "downgraded from 2.0 to 1.0"), ("1.0", "downgraded to the previous")]
+)
+def test_the_image_of_a_downgrade_is_not_called_updated(
+    capsys: pytest.CaptureFixture[str], old: str, words: str
+) -> None:
+    image = ImageUpdate(project="shop", service="web", image="app:1", old_version=old, version="1.0")
+    order = replace(ENDED, downgrade=Downgrade(packages=["image:app:1"]), report=PatchReport(images=[image]))
+    show_order(order, as_json=False)
+    assert words in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("digest", "words"), [("", "the check for an update"), ("sha256:1", "the update")])
+def test_a_failed_pull_is_a_failed_update_only_if_an_update_is_known(
+    capsys: pytest.CaptureFixture[str], digest: str, words: str
+) -> None:
+    image = ImageUpdate(project="shop", service="web", image="app:1", why="not_pulled", digest=digest)
+    order = replace(ENDED, mode="apply", outcome="nothing_to_do", report=PatchReport(images=[image]))
+    patch_result.show_ending(patch_result.of_order("web1", order))
+    assert capsys.readouterr().out == f"web1: {words} of app:1 failed.\n"
+    assert patch_wait.has_failed_updates(order)
+
+
+@pytest.mark.parametrize(
+    ("repaired", "outcome", "count"), [(True, "ok", 2), (False, "ok", 0), (True, "rolled_back", 0)]
+)
+def test_a_repair_that_lasts_is_named(
+    capsys: pytest.CaptureFixture[str], repaired: bool, outcome: str, count: int
+) -> None:
+    damage = Interrupted(what="nginx (unpacked)", repaired=repaired)
+    report = PatchReport(interrupted=damage, rolled_back=outcome == "rolled_back")
+    order = replace(ENDED, mode="apply", outcome=outcome, report=report)
+    patch_result.show_ending(patch_result.of_order("web1", order))
+    show_order(order, as_json=False)
+    assert capsys.readouterr().out.count(damage.what) == count
