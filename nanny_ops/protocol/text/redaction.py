@@ -10,7 +10,10 @@ from collections.abc import Iterable
 # What follows a keyword; the arrow and the comma are PHP's, as in define('DB_PASSWORD', 'x').
 _BEHIND = rb"""(?:["']?\s{0,4}=>?\s{0,4}["']?|'\s{0,4},\s{0,4}'|["']?\s{0,4}:\s{1,4}["']?|["']\s{0,4}:\s{0,4}["'])"""
 # Each alternative starts with a literal letter, so that the search skips all other positions.
-_NAMED = rb"(?:passwords?|passwd|passphrase|secrets?|tokens?(?<!pveapitoken)|api[_-]?keys?|access[_-]?keys?)"
+_NAMED = (
+    rb"(?:passwords?|passwd(?<!/etc/passwd)|passphrase|secrets?|tokens?(?<!pveapitoken)"
+    rb"|api[_-]?keys?|access[_-]?keys?)"
+)
 #: For each kind of secret: a substring that the text must contain, whether to match in lower case, and the pattern,
 #: whose first group is kept and whose second is the secret. Ignoring case takes four times as long as a lower-case
 #: copy.

@@ -12,6 +12,7 @@ SECRETS = [
     b'{"api_key": "hunter2", "a": 1}',
     b"DB_PASSWORD = 'hunter2'",
     b"token: hunter2",
+    b"db/passwd: hunter2",
     b"Authorization: Bearer hunter2",
     b"PVEAPIToken=root@pam!x=hunter2",
 ]
@@ -32,6 +33,7 @@ def test_our_own_tokens_are_known_by_their_beginning() -> None:
         b"Setting up libsecret-1-0:amd64 (0.20.5-3) ...",
         b'[{"name":"libpam-passwd:amd64","version":"1"},{"name":"python3-token","version":"2"}]',
         b"Get:1 http://deb.debian.org:80/debian bookworm InRelease [151 kB]",
+        b"cat: /etc/passwd: Permission denied",
         b"10:30:11 at user@host",
     ],
 )
