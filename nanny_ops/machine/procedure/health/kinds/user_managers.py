@@ -39,6 +39,11 @@ def _missing(scene: Scene) -> Iterator[Finding]:
 def _uncompared(scene: Scene) -> Iterator[Finding]:
     for (name,) in scene.before.fields("user_unread", 1):
         yield unknown(Item("service", name, ""), "did not answer before the patch, so its services are not checked", 0)
+    for (name,) in scene.before.fields("lingers", 1):
+        manager = scene.before.units.get(name)
+        if manager is not None and manager.is_on_its_way:
+            text = "was still starting before the patch, so not all of its services are checked"
+            yield note(Item("service", name, ""), "unknown", text)
     for (name,) in scene.before.fields("user_many", 1):
         yield note(Item("service", name, ""), "unknown", "has too many services for all to be checked")
 

@@ -74,6 +74,13 @@ def test_the_watch_of_a_users_service(before: Look, guest: Callable[[float], Loo
     assert judgement.result == result
 
 
+@pytest.mark.parametrize(("manager", "is_told"), [("activating", True), ("active", False)])
+def test_a_manager_that_was_still_starting_gets_a_note(manager: str, is_told: bool) -> None:
+    judgement = Judgement(Course(look("", manager)), 0)
+    judgement.see(look(), 0)
+    assert any("not all of its services" in one.change.text for one in judgement.findings) is is_told
+
+
 def test_a_users_service_cannot_pass_for_one_of_the_system() -> None:
     assert look(manager="").find("nginx.service") is None
 
