@@ -41,10 +41,12 @@ open_logs() (
 )
 
 # Run find on the files in all places, older copies included. A file that is in two places comes twice.
+# It fails only if a search has timed out.
 find_logs() ( # the rows of open_logs, further tests and actions of find
     top=${NANNY_ROOT:-} rows=$1
     shift
     timeout 15 find "$top/var/log/" -maxdepth 3 -type f ! -path '*/pve/tasks/*' "$@"
+    first_status=$?
     set -- -maxdepth 1 -type f "$@"
     # Only the usual places of an application are searched, since its folder may hold millions of files.
     for folder in "$top"/opt/* "$top"/srv/* "$top"/var/www/* "$top"/var/lib/*; do
@@ -57,4 +59,5 @@ find_logs() ( # the rows of open_logs, further tests and actions of find
         while read -r _ file; do case $file in /*) set -- "$file" "$file"[-.]* "$@" ;; esac; done
         [ "$1" = -maxdepth ] || timeout 15 find "$@"
     }
+    [ $? -lt 124 ] && [ $first_status -lt 124 ]
 )

@@ -23,6 +23,7 @@ _USES = re.compile(r"([0-9]{1,10}):([0-9]{1,10})")
 _COUNTS = re.compile(r"[0-9]{1,10}( [0-9]{1,10}){9}")
 _UNREAD = {
     "failed": "A log could not be read: {}.",
+    "slow": "The search for its log files took too long, so some may be missed.",
     "missing": "It has neither a journal nor a syslog, so jobs and crashes cannot be seen.",
     "undated": "The lines of {} have no known form of date and time, so they were not counted.",
     "many": "It has more than 60 log files; only those that were written last were read.",

@@ -78,7 +78,9 @@ read_piece() { # file, first block, blocks
     { $unpack -dc <"$1" || say unread failed "${1#"$root"}"; } | head -c $(($3 * 4096))
 }
 read_files() {
-    { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" | sed 's/^/open /'; printf '%s\n' "$old_sizes"; list_files | sort -k 2,2nr; } |
+    listed=$(list_files) || say unread slow ''
+    { echo "$processes" | sed 's/^[0-9]*/service/'; printf '%s\n' "$open" | sed 's/^/open /'; printf '%s\n' "$old_sizes";
+        printf '%s\n' "$listed" | sort -k 2,2nr; } |
         awk -v budget=$BLOCKS -v root="$root" -v syslog=$syslog "$shares" | while IFS=$tab read -r form owner name written old is_partial pieces file; do
         if [ "$form" = left ]; then say unread many ''; continue; fi
         say "$form" "$owner" "$name" "$written" "$old"

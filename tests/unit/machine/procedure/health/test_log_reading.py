@@ -132,6 +132,13 @@ def test_a_log_without_times_is_divided_by_its_old_size_or_named_as_unread(tmp_p
     assert "/var/log/app.log have no known form" in reading.read(look(tmp_path)).unread[-1]
 
 
+def test_a_search_for_log_files_that_times_out_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write(tmp_path / "bin/find", "#!/bin/sh\nexit 124\n")
+    (tmp_path / "bin/find").chmod(0o755)
+    monkeypatch.setattr("tests.support.recorded_logs.path_for", lambda _: f"{tmp_path}/bin:/usr/bin:/bin")
+    assert "took too long" in reading.read(look(tmp_path, ["sh"])).unread[-1]
+
+
 def test_a_damaged_file_and_a_missing_system_log_are_named(tmp_path: Path) -> None:
     write(tmp_path / "var/log/app.log.1.xz", "not compressed" * 9)
     missing, damaged = reading.read(look(tmp_path)).unread
