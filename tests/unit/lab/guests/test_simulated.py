@@ -1,6 +1,7 @@
 """The simulated guest: what it stores, and that its paths stay inside."""
 
 import json
+import os
 import shutil
 import tempfile
 from collections.abc import Iterator
@@ -68,6 +69,16 @@ def test_pending_is_the_same_as_in_a_real_guest(guest: SimulatedGuest) -> None:
     assert len(inst) == 4
     assert "Inst nanny-demo-tls [3.0.1-1] (3.0.1-1+deb12u1 Debian-Security:12/stable-security [all])" in inst
     assert guest.packages()[0].installed == "1.0-1"
+
+
+def test_an_installation_renews_the_list_of_its_package(guest: SimulatedGuest) -> None:
+    lists = [guest.rootfs / f"var/lib/dpkg/info/nanny-demo-{name}.list" for name in ("web", "tls")]
+    for path in lists:
+        path.parent.mkdir(exist_ok=True)
+        path.touch()
+        os.utime(path, (0, 0))
+    stand_in(guest, "apt-get", "-y", "install", "nanny-demo-web")
+    assert [path.stat().st_mtime > 0 for path in lists] == [True, False]
 
 
 def test_only_what_is_named_is_upgraded(guest: SimulatedGuest) -> None:
