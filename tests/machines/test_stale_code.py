@@ -99,7 +99,7 @@ def test_services_with_updated_modules_are_restarted_and_no_others(tmp_path: Pat
         machine.must("sh", "-c", "touch /srv/Packages; echo 'deb [trusted=yes] copy:/srv ./' >/etc/apt/sources.list")
         patch = ["sh", "/root/apt.sh", "--restart-services", "--inventory=none"]
         foreseen = read(machine.run([*patch, "--dry-run"]).stdout)
-        used = machine.must(*uses.query(0, *(f"{name}.service" for name in STALE)).argv)
+        used = machine.must(*uses.query(STALE.values(), *(f"{name}.service" for name in STALE)).argv)
         done = read(machine.run(["sh", "-c", 'cd /opt/app; echo "$*" >order; cat result', "sh", *patch]).stdout)
 
     expected = {f"{name}.service": [package] for name, package in STALE.items()}

@@ -43,7 +43,7 @@ _SEALED_PATH = re.compile(
     rf"(?:\$\{{(?:NANNY_ROOT|root):-\}}|(?<![\\\w./}}-]))/({'|'.join(_OF_SEALED)})(?=[/\s;:,\"')&|<>]|$)"
 )
 #: A script that is sent compressed; its paths can be rewritten only once it is unpacked.
-_PACKED = re.compile(r'eval "\$\(echo ([A-Za-z0-9+/=]+) \| base64 -d \| gzip -dc\)"')
+_PACKED = re.compile(r'eval "\$\(echo ([A-Za-z0-9+/=]+) \| base64 -d \| gzip -dc \|\| echo exit 127\)"')
 #: Runs a program, and passes both its outputs through the sed script in ``$0``.
 _FILTER = 'set -o pipefail; { "$@" 2>&1 >&3 3>&- | sed -u "$0" >&2 3>&-; } 3>&1 | sed -u "$0"'
 #: The shipped scripts read a system's files below NANNY_ROOT, which must outlast an emptied environment.

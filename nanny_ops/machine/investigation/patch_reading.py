@@ -45,11 +45,11 @@ def compared(target: Commands, period: Period, now: datetime) -> RecentPatches:
     try:
         answers = target_query.run_queries(target, look.queries(before, read_only=True, states_only=True))
         present = look.parse(answers, states_only=True)
+        if present.served.system != period.system:
+            return RecentPatches()
+        stopped = stops.on_purpose(target, before, present)
     except MachineError as error:
         return replace(kept(period, now), unread=[error.message])
-    if present.served.system != period.system:
-        return RecentPatches()
-    stopped = stops.on_purpose(target, before, present)
     lost = [states.to_symptom(one, present) for one in states.losses(period, present, stopped, unsteady=())]
     unread: list[str] = []
     period, seen = check.read_logs(target, period, present, now, unread, may_read=True)

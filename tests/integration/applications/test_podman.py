@@ -83,7 +83,7 @@ def test_a_users_services_are_read_without_a_trace_and_a_stop_is_told_from_a_fai
     assert guest.sh("journalctl --sync; journalctl | grep -c 'session opened'") == sessions
     assert set(filter(manager_of, before.units)) == {WEB, WORKER}
     assert before.served.find("port", "tcp/8081").unit == WEB
-    (used,) = target_query.run_queries(guest.target, [uses.query(0, WORKER)])
+    (used,) = target_query.run_queries(guest.target, [uses.query(["coreutils", "libc6"], WORKER)])
     assert uses.read(used)[0].package == "coreutils"
 
     guest.sh(f"{OF_APP} kill -s KILL worker")

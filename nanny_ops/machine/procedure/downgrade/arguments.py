@@ -10,7 +10,6 @@ from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.protocol.downgrade import SAVED_FOR
 
 #: Services of which it is asked what they use.
 MAX_SERVICES = 60
@@ -44,8 +43,7 @@ def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     packages = {package.name.partition(":")[0] for entry in entries for package in entry.update.packages}
     ran_before = {name for entry in entries for name in entry.services}
     found = [name for name in failed if name in ran_before]
-    since = context.now() - 2 * SAVED_FOR  # it only keeps the answer short, so the guest's clock may be wrong
-    query = uses.query(int(since.timestamp()), *[*failed, *running][:MAX_SERVICES])
+    query = uses.query(packages, *[*failed, *running][:MAX_SERVICES])
     (answer,) = target_query.run_queries(context.target, [query])
     for use in uses.read(answer):
         has_loaded_it = use.user in running and use.why != "called"

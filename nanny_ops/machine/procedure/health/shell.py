@@ -73,7 +73,7 @@ def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd
 def _packed(script: str) -> str:
     """Return a script that unpacks and runs a longer one; a VM's guest agent takes only 64 KiB after encoding."""
     packed = base64.b64encode(gzip.compress(script.encode(), mtime=0)).decode()
-    return f'eval "$(echo {packed} | base64 -d | gzip -dc)"'
+    return f'eval "$(echo {packed} | base64 -d | gzip -dc || echo exit 127)"'
 
 
 @cache

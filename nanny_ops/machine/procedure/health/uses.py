@@ -13,6 +13,8 @@ from nanny_ops.protocol.regression import MAX_USED, ServiceUpdates
 ALL = "--all"
 #: A library is common if so many installed packages depend on it.
 COMMON = 4
+#: Characters of package names in a query; a longer list would not fit into a call to a VM.
+MAX_NAMES = 5000
 #: How a package is used, the closest first.
 _WAYS = ("unit", "called", "module", "runtime", "library", "dependency")
 
@@ -32,9 +34,15 @@ class Use(NamedTuple):
         return self.why == "dependency" or (self.why == "library" and self.dependents >= COMMON)
 
 
-def query(since: int, *users: str, has_systemd: bool = False) -> Query:
-    """Return the query for :data:`ALL`, for services by their names, or for a job's program as ``NAME=PATH``."""
-    return shell.query("uses", str(since), *users, seconds=60, max_output=150_000, has_systemd=has_systemd)
+def query(packages: Collection[str], *users: str, has_systemd: bool = False) -> Query:
+    """Return the query for :data:`ALL`, for services by their names, or for a job's program as ``NAME=PATH``.
+
+    ``packages`` only keep the answer short; it may have others too.
+    """
+    names = ",".join(sorted({name.partition(":")[0] for name in packages}))
+    if len(names) > MAX_NAMES:
+        names = "*"
+    return shell.query("uses", names, *users, seconds=60, max_output=150_000, has_systemd=has_systemd)
 
 
 def read(answer: QueryResult) -> list[Use]:

@@ -2,12 +2,12 @@
 # Print the packages that services and jobs use, also while they do not run. It reads files, and runs none of them.
 # A row has the user, a reason, the package, and the number of packages that depend on it; or "job" and a user;
 # or "own", a user, and a file or folder of it that lies outside those of the distribution.
-# Arguments: a time, and then --all, or names of services and NAME=PATH for a program of a job. With dpkg, only the
-# packages that were installed since that time are printed. Follows file_owners.sh and patch_scripts/loaded_code.sh.
+# Arguments: packages with commas between them, and then --all, or names of services and NAME=PATH for a program of a job.
+# With dpkg, only those packages are printed, or all for "*". Follows file_owners.sh and patch_scripts/loaded_code.sh.
 # To the loaded code, which decides on restarts, it adds all else that can do harm: called programs, web roots, dependencies.
 export LC_ALL=C
 cd / || exit
-since=$1
+asked_packages=$1
 shift
 processes=$(service_processes)
 interpreted=" $(interpreters | tr '\n' ' ')"
@@ -140,24 +140,27 @@ files() {
 with_dpkg() {
     {
         cat
-        find /var/lib/dpkg/info -name '*.list' -exec stat -c '- %Z %n' {} +
-        dpkg-query -W -f='- needs ${Package} x${Essential} ${Depends}, ${Pre-Depends}\n- gives ${Package} - ${Provides}\n' | sed 's/([^)]*)//g; s/:any//g; s/[,|]/ /g'
-    } | awk -v since="$since" '
+        for list in /var/lib/dpkg/info/*.list; do [ ! -e "$list" ] || echo "- $list"; done
+        { dpkg-query -W -f='- needs ${Package} x${Essential} ${Depends}, ${Pre-Depends}\n- gives ${Package} - ${Provides}\n' || echo '- unread'; } |
+            sed 's/([^)]*)//g; s/:any//g; s/[,|]/ /g'
+    } | awk -v asked=",$asked_packages," '
         function merged(path) { return substr(path, 1, 5) == "/usr/" ? substr(path, 5) : path }
         function add(user, why, name) {
             if ((user, why, name) in told) return
             told[user, why, name]; queue[++last] = user " " why " " name
         }
         $1 != "-" { rows[++count] = $0; owner[merged($3)] = ""; next }
+        $2 == "unread" { is_unread = 1; next }
         $2 == "needs" { essential[$3] = $4 == "xyes"; for (i = 5; i <= NF; i++) { needs[$3] = needs[$3] " " $i; users[$i]++ }; next }
         $2 == "gives" { for (i = 5; i <= NF; i++) needs[$i] = needs[$i] " " $3; next }
         {
-            name = $3; sub(/.*\//, "", name); sub(/(:.*)?\.list$/, "", name)
-            if ($2 >= since) is_new[name]
-            while ((getline path <$3) > 0) if (merged(path) in owner) owner[merged(path)] = name
-            close($3)
+            name = $2; sub(/.*\//, "", name); sub(/(:.*)?\.list$/, "", name)
+            while ((got = (getline path <$2)) > 0) if (merged(path) in owner) owner[merged(path)] = name
+            if (got < 0) is_unread = 1
+            close($2)
         }
         END {
+            if (is_unread) exit 1
             for (i = 1; i <= count; i++) {
                 split(rows[i], row, " "); name = owner[merged(row[3])]
                 # Nearly each script calls the shell and its tools.
@@ -165,7 +168,7 @@ with_dpkg() {
             }
             for (at = 1; at <= last; at++) {
                 split(queue[at], row, " ")
-                if (row[3] in is_new) print queue[at], users[row[3]] + 0
+                if (asked == ",*," || index(asked, "," row[3] ",")) print queue[at], users[row[3]] + 0
                 # Whatever speaks TLS reads the certificates, but no package says so.
                 if (row[3] ~ /^lib(ssl|gnutls)[0-9]/) add(row[1], "dependency", "ca-certificates")
                 for (i = split(needs[row[3]], needed, " "); i > 0; i--) add(row[1], row[2] ~ /^(library|dependency)$/ ? "dependency" : "library", needed[i])
@@ -186,6 +189,6 @@ if [ "${1:-}" = --all ]; then
     set -- $(printf '%s\n' "$processes" | awk '$2 !~ /^(systemd-|pve-container@|lxc@|nanny-)|getty/ && !seen[$2]++ && ++count <= 60 { print $2 }') $jobs
 fi
 used=$(files "$@" | with_loaded_code)
-printf '%s\n' "$used" | if command -v dpkg-query >/dev/null; then with_dpkg; else with_others; fi
+printf '%s\n' "$used" | if command -v dpkg-query >/dev/null; then with_dpkg; else with_others; fi || exit
 printf '%s\n' "$used" | awk '$2 !~ /^(library|dependency)$/ && NF == 3 && ($3 !~ /^\/(usr|lib|bin|sbin|var\/lib)/ || $3 ~ /^\/usr\/local\//) && ++count[$1] <= 20 { print "own", $1, $3 }'
 echo end

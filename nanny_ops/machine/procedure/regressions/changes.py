@@ -47,6 +47,8 @@ class Changes:
     installed_at: dict[str, int] = field(default_factory=dict)
     #: By path, the latest first.
     edited_at: dict[str, int] = field(default_factory=dict)
+    #: Whether the search for those has timed out.
+    lacks_edits: bool = False
     #: By apt's history, the oldest first.
     runs: list[Run] = field(default_factory=list)
 
@@ -74,6 +76,7 @@ def read(answer: QueryResult) -> Changes:
                 found.installed_at[name] = number(time)
             case ["edited", time, path]:
                 found.edited_at[path] = number(time)
+    found.lacks_edits = "unread" in lines
     found.runs = [run for run in _runs(lines) if 0 < run.began <= run.ended <= found.time + SECONDS]
     return found
 

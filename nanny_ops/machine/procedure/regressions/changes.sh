@@ -15,7 +15,8 @@ else
 fi
 # BusyBox's find knows only ages in minutes.
 minutes=$(((now - $1) / 60 + 1))
-timeout 10 find /etc -xdev -name .git -prune -o ! -type d -mmin "-$minutes" -exec stat -c 'edited %Y %n' {} + | sort -r | head -n 300
+{ timeout 10 find /etc -xdev -name .git -prune -o ! -type d -mmin "-$minutes" -exec stat -c 'edited %Y %n' {} + || [ $? -lt 124 ] || echo unread; } |
+    sort -r | head -n 300
 find /var/lib/dpkg/info -name '*.list' -mmin "-$minutes" -exec stat -c 'installed %Y %n' {} + | sed 's|/.*/||; s/\(:.*\)\{0,1\}\.list$//'
 # The row of a run follows those of its packages, so that "tail" leaves none without it. Only our own script gives apt-get these options.
 { gzip -dc /var/log/apt/history.log.1.gz; cat /var/log/apt/history.log; } | tail -c 2000000 | awk -v oldest="$(date -d "@$1" +%F)" '

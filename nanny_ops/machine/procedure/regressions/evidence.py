@@ -54,12 +54,12 @@ def gather(
     readings: Readings, period: Period, patches: Sequence[ObservedPatch], symptom: Symptom, seen: Seen
 ) -> Regression:
     """Return a symptom with its evidence, by up to three calls into the target. Raises MachineError."""
-    if not seen.changes.time:
+    if not seen.changes.time or seen.changes.lacks_edits:
         raise MachineError("The changes since the patch could not be read.")
     good = period.good_state.before
     look = seen.look or good
     found = leads.of(readings, good, patches[-1], symptom, seen)
-    used = used_updates.find(readings, look, patches, found)
+    used = used_updates.find(readings, look, patches, found, [one.name for one in period.package_changes])
     first_use = {patch.id: _first_use(period, symptom, patch, found.services, look) for patch in patches}
     # A guest that updates itself has runs on most days, of which few concern this service.
     names = {one.name for one in used.updates}

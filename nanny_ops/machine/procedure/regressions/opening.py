@@ -144,7 +144,9 @@ def extended(
     if earlier is not None and own and not patch.has_updates:
         earlier = replace(earlier, downgrades=[*earlier.downgrades, (patch.began, patch.ended)][-MAX_ENTRIES:])
         earlier = replace(earlier, good_days=replace(earlier.good_days, faults=faults.of(earlier, patch.ended)))
-        return changes.noted(earlier, _dated_by(found, patch, own), own)
+        # The ledger knows a downgraded package by its time, which apk and pacman do not tell.
+        times = found.installed_at | dict.fromkeys(own, patch.ended)
+        return changes.noted(earlier, replace(found, installed_at=times), own)
     known_faults = faults.of(earlier, patch.began) if earlier else []
     days = GoodDays(patch_id=patch.id, began=patch.began, ended=patch.ended, log_sizes=before.logs, faults=known_faults)
     days = events.with_events(days, faults.out_of_history(_counted_before(context), known_faults))
@@ -180,19 +182,13 @@ def _with_packages(
     """Return a patch with the sources and the users of its updates, and the changes of the last week."""
     queries = [changes.query(patch.began - int(OBSERVED.total_seconds()))]
     if patch.has_updates:
-        queries.append(uses.query(patch.began, uses.ALL, has_systemd=baseline.before.has_systemd))
+        queries.append(uses.query(own, uses.ALL, has_systemd=baseline.before.has_systemd))
     listed, *used = target_query.run_queries(context.target, queries)
     found = changes.read(listed)
     versions = {name: version for name, version in found.versions.items() if name in own}
     users = uses.by_service(used[0], [one.name for one in patch.updates]) if used else []
     sourced = [replace(one, source=found.sources.get(changes.bare(one.name), "")) for one in patch.updates]
     return replace(patch, versions=versions, users=users, updates=sourced), found
-
-
-def _dated_by(found: changes.Changes, patch: ObservedPatch, own: set[str]) -> changes.Changes:
-    """Return the changes with a downgrade's packages dated within it, or earlier failures would seem to outlast it."""
-    misdated = [name for name in own if not patch.began <= found.installed_at.get(name, 0) <= patch.ended]
-    return replace(found, installed_at=found.installed_at | dict.fromkeys(misdated, patch.ended))
 
 
 def _without(found: changes.Changes, patch: ObservedPatch) -> changes.Changes:
@@ -255,7 +251,10 @@ def _joined(context: JobContext, earlier: Period, new: Period) -> Period:
     good, before = earlier.good_state.before, new.good_state.before
     is_outdated = before.time - good.time > KEPT.total_seconds()
     has_open_state = any(one.signal not in (*COUNTED, "probe") for one in open_ones)
-    stopped = stops.on_purpose(context.target, good, before)
+    try:
+        stopped = stops.on_purpose(context.target, good, before)
+    except MachineError:  # the good state then stays, and the next check asks again
+        stopped = set()
     losses = states.losses(earlier, before, stopped, health_baseline.unsteady(context, earlier.good_state))
     if is_outdated or not (has_open_state or losses):
         period = replace(period, good_state=new.good_state, told=[])

@@ -2,13 +2,14 @@
 
 import signal
 
+from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit, manager_of
-from nanny_ops.machine.procedure.target_query import Commands, Query
+from nanny_ops.machine.procedure.target_query import Commands, Query, QueryResult
 
 #: Prints the last two things that systemd has said of a unit; the very last may only sum up its CPU time.
 _LAST_WORDS = """case $1 in
@@ -23,7 +24,10 @@ STARTUP = 60
 
 
 def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
-    """Return those services and timers, and the jobs of such timers. It calls the target only if a service is down."""
+    """Return those services and timers, and the jobs of such timers.
+
+    It calls the target only if a service is down. Raises MachineError.
+    """
     stopped: set[str] = set()
     doubtful: list[Unit] = []
     ended: list[Container] = []
@@ -43,18 +47,25 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
             stopped |= {item.name, item.name.replace(".timer", ".service")}
         elif unit.name.endswith(".service") and not unit.is_on_its_way:
             doubtful.append(unit)
-    queries = [Query(argv=["sh", "-c", _LAST_WORDS, "last_words", unit.name], seconds=5) for unit in doubtful]
-    for unit, answer in zip(doubtful, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
+    queries = [Query(argv=["sh", "-c", _LAST_WORDS, "last_words", unit.name], seconds=15) for unit in doubtful]
+    for unit, answer in zip(doubtful, _ask(target, queries), strict=False):
         if _was_told_to_stop(unit, answer.output if answer.code == 0 else ""):
             stopped.add(unit.name)
     return _by_docker(target, stopped, ended)
+
+
+def _ask(target: Commands, queries: list[Query]) -> list[QueryResult]:
+    answers = target_query.run_queries(target, queries[:MAX_ASKED])
+    if any(one.code is None or one.timed_out for one in answers):
+        raise MachineError("A service is down, and it could not be read whether somebody has stopped it.")
+    return answers
 
 
 def _by_docker(target: Commands, guessed: set[str], ended: list[Container]) -> set[str]:
     """Return the stopped services, after Docker has said how some containers have ended."""
     stopped = set(guessed)
     queries = [shell.query("../regressions/how_ended", one.id, seconds=15, max_output=100) for one in ended]
-    for container, answer in zip(ended, target_query.run_queries(target, queries[:MAX_ASKED]), strict=False):
+    for container, answer in zip(ended, _ask(target, queries), strict=False):
         if "stopped" in answer.output.splitlines():
             stopped.add(container.name)
         elif "true" in answer.output.splitlines():

@@ -1,7 +1,7 @@
 """The updates that the services of a symptom are known to use. An error ranks them, but adds none."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from nanny_ops.diagnosis.sources import error_causes
@@ -35,14 +35,19 @@ class Used:
 
     updates: list[Suspect]
     paths: list[str]
-    #: All packages of those services that have changed since the first patch, whoever has changed them.
+    #: The packages that those services use closely; at least the changed ones, whoever has changed them.
     packages: list[str]
 
 
-def find(readings: Readings, look: Look, patches: Sequence[ObservedPatch], leads: Leads) -> Used:
-    """Return what the services of a symptom use, in at most one call into the target. Raises MachineError."""
+def find(
+    readings: Readings, look: Look, patches: Sequence[ObservedPatch], leads: Leads, changed: Collection[str]
+) -> Used:
+    """Return what the services of a symptom use, in at most one call into the target. Raises MachineError.
+
+    ``changed`` are the packages that somebody else has changed.
+    """
     versions = {one.name: one.version for patch in patches for one in patch.updates}
-    used = _of_packages(readings, look, patches[0].began, versions, leads)
+    used = _of_packages(readings, look, patches[0].began, versions, leads, changed)
     images = [image for patch in reversed(patches) for image in patch.images]
     found = _of_containers(Baseline(order_id="", before=look, packages=versions, images=images), leads)
     has_owner = any(one.why in ("unit", "named") for one in (*found, *used.updates))
@@ -54,7 +59,9 @@ def find(readings: Readings, look: Look, patches: Sequence[ObservedPatch], leads
     return replace(used, updates=list(closest.values())[: suspects.MAX_SUSPECTS])
 
 
-def _of_packages(readings: Readings, look: Look, since: int, versions: Mapping[str, str], leads: Leads) -> Used:
+def _of_packages(
+    readings: Readings, look: Look, since: int, versions: Mapping[str, str], leads: Leads, changed: Collection[str]
+) -> Used:
     units = [name for name in leads.services if not name.startswith((CONTAINER, CRON))]
     jobs = [f"job={word}" for name in leads.services if name.startswith(CRON) for word in _PROGRAM.findall(name)]
     servers = [name for name in leads.servers if not name.startswith(CONTAINER)]
@@ -65,7 +72,7 @@ def _of_packages(readings: Readings, look: Look, since: int, versions: Mapping[s
         clue = replace(leads.clue, line=_SPEAKER.sub("", leads.clue.line))
     queries = [
         suspects.query(since, suspects.Trail(units, [], clue)),
-        uses.query(since, *units, *jobs, *servers, has_systemd=look.has_systemd),
+        uses.query([*versions, *changed], *units, *jobs, *servers, has_systemd=look.has_systemd),
     ]
     owners, answer = readings.ask("The updates that it uses", *queries)
     found = uses.read(answer)

@@ -175,10 +175,27 @@ def test_a_failed_reading_blames_nothing_and_is_repeated(guest: Guest, script: s
     assert "could not be reached" in guest.judged(JOB).reason
 
 
+def test_a_symptom_waits_while_the_admins_edits_are_unknown(guest: Guest) -> None:
+    guest.run_job(works=False)
+    guest.edits = ["unread"]
+    assert guest.check().regressions == []
+    guest.edits = []
+    assert set(guest.firm()) == {JOB}
+
+
+def test_a_service_that_may_have_been_stopped_is_not_blamed(guest: Guest) -> None:
+    guest.state, guest.timeouts = "failed", {"last_words"}
+    result = guest.check()
+    assert (result.regressions, len(result.unread)) == ([], 1)
+    guest.patch(other="3")
+    guest.timeouts.clear()
+    assert set(guest.firm()) == {APP}
+
+
 def test_the_symptoms_of_one_service_share_a_reading(guest: Guest) -> None:
     readings = Readings(guest.play.target)
     guest.scripts.clear()
-    assert readings.ask("", uses.query(0, APP)) == readings.ask("", uses.query(0, APP))
+    assert readings.ask("", uses.query(["app"], APP)) == readings.ask("", uses.query(["app"], APP))
     assert guest.scripts == ["uses"]
 
 

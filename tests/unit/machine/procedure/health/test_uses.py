@@ -1,0 +1,36 @@
+"""``uses.sh`` on this machine's own dpkg database, which it only reads."""
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from nanny_ops.machine.procedure.health import uses
+from nanny_ops.machine.procedure.target_query import QueryResult
+
+pytestmark = pytest.mark.skipif(shutil.which("dpkg-query") is None, reason="It needs the database of dpkg.")
+
+
+def ask(packages: list[str], programs: Path) -> QueryResult:
+    environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
+    argv = uses.query(packages, "job=/usr/bin/dpkg").argv
+    done = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    return QueryResult(code=done.returncode, output=done.stdout)
+
+
+def test_it_answers_for_the_given_packages_however_old_their_files_are(tmp_path: Path) -> None:
+    answer = ask(["dpkg", "libc6:amd64", "tar-doc"], tmp_path)
+    assert (answer.code, {use.package for use in uses.read(answer)}) == (0, {"dpkg", "libc6"})
+
+
+def test_too_many_names_ask_for_all_packages(tmp_path: Path) -> None:
+    answer = ask([f"package{number}" for number in range(3000)], tmp_path)
+    assert {"dpkg", "tar"} <= {use.package for use in uses.read(answer)}
+
+
+@pytest.mark.parametrize("program", ["dpkg-query", "gzip"])
+def test_a_failed_reading_is_not_an_empty_one(tmp_path: Path, program: str) -> None:
+    (tmp_path / program).symlink_to("/bin/false")
+    assert ask(["dpkg"], tmp_path).code != 0
