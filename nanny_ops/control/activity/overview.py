@@ -205,7 +205,10 @@ def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) 
         key
         for team_id in person.teams
         for key, runs in next_run.by_target(tx, team_id, now).items()
-        if any(run.at <= until and run.schedule_id in reliable and not run.is_partial for run in runs)
+        if any(
+            run.at <= until and run.schedule_id in reliable and not (run.is_partial or run.awaits_repair)
+            for run in runs
+        )
     }
 
 

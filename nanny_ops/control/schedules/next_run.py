@@ -7,6 +7,9 @@ from typing import NamedTuple
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.patch_gate import PatchGate
+from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
@@ -22,10 +25,14 @@ class PlannedRun(NamedTuple):
     is_partial: bool
     #: Whether it takes place only if an admin resumes or aborts the schedule's earlier run.
     is_blocked: bool
+    #: Whether it leaves this target out after a failed patch of that, or of another member of its service.
+    awaits_repair: bool = False
 
     @property
     def name(self) -> str:
         """Return the name of its schedule, with the reason why an update may stay pending."""
+        if self.awaits_repair:
+            return f"{self.schedule}, but skipped until an earlier failure is repaired"
         if self.is_blocked:
             return f"{self.schedule}, if you resume or abort its last run"
         return f"{self.schedule}, which leaves some packages out" if self.is_partial else self.schedule
@@ -41,6 +48,7 @@ def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[Plan
 
 def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
     found = defaultdict[str, list[PlannedRun]](list)
+    troubled = {place for place, own in condition.of_team(tx, team_id).items() if own.needs_attention}
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
         request, policy = schedule.definition, schedule.definition.policy
         if policy.mode != "apply" or schedule.next_at is None:
@@ -48,8 +56,11 @@ def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
         is_partial = bool(policy.only or policy.exclude or policy.cves)
         is_blocked = work.blockage(tx, schedule) is not None
         run = PlannedRun(schedule.next_at, schedule.name, schedule.id, is_partial, is_blocked)
+        gate = PatchGate.for_rollout(Availability(tx, team_id, request.service_tags, now), request)
         for target in schedule_forecast.in_use(schedule_forecast.targets(tx, team_id, request), request):
             machine = target.guest or target.agent
             if machine and not left_alone.exclusion_of(target.guest, now):
-                found[machine.id].append(run)
+                # The overview waits for this, so the gate is spared the sound targets that can have no partner.
+                is_refused = troubled and (target.tags or target.place in troubled) and gate.refusal(target)
+                found[machine.id].append(run._replace(awaits_repair=True) if is_refused else run)
     return {key: sorted(runs) for key, runs in found.items()}

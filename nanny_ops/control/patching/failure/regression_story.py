@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure import condition, held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.control.support.name_list import join_names
@@ -36,7 +36,7 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
         log_source=_log_source(symptom),
         cause=" ".join(_cause(first)),
         notes=notes(own, but=first),
-        outlook=" ".join(_outlook(first)),
+        outlook=" ".join(_outlook(own, first)),
         next_step=(
             f"If you repair it by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
             f"If it is fine as it is, 'nanny-ops patch {named} --accept-loss' accepts the fault and patches it now."
@@ -114,7 +114,7 @@ def _changes(changes: Sequence[LaterChange]) -> str:
     return join_names(names)
 
 
-def _outlook(known: KnownRegression) -> Iterator[str]:
+def _outlook(own: FailureHistory, known: KnownRegression) -> Iterator[str]:
     if known.is_out_of_sight:
         yield f"Its node no longer knows this symptom, which a check has last seen at {known.last_seen_at:{_TIME}}."
     elif known.symptom.state == UNUSED:
@@ -127,4 +127,7 @@ def _outlook(known: KnownRegression) -> Iterator[str]:
         yield f"Other guests and hosts skip {versions} for one run only{proof}."
     if not known.is_regression:
         yield "This symptom holds no update back."
-    yield "Nothing is downgraded automatically, and it still gets its patches."
+    if condition.needs_repair_check(own) or condition.is_given_up(own):
+        yield "Nothing is downgraded automatically."
+    else:
+        yield "Nothing is downgraded automatically, and it still gets its patches."

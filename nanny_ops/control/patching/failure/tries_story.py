@@ -112,7 +112,7 @@ def _steps(tx: Tx, tries: Tries, *, lacks_fixes: bool) -> Iterator[str]:
         if history.search.has_given_up or history.is_hopeless:
             guest = status_update.guest_in_command(tx, tries.patch)
             yield story.search_by_hand(guest)
-        else:
+        elif not condition.needs_repair_check(history):
             yield "The next run goes on from here."
     elif tries.held and lacks_fixes:
         command = held_versions.release_command(tries.held)

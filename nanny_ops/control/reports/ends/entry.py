@@ -240,7 +240,8 @@ def _is_for_next_run(tx: Tx, patch: StoredOrder, row: UpkeepRow, now: datetime) 
     """Return whether a check has found a target's fixes only after its patch, and a schedule will install them."""
     if patch.finished_at is None or row.looked_at is None or parse_stamp(row.looked_at) <= patch.finished_at:
         return False
-    return (row.guest_id or row.agent_id) in next_run.by_target(tx, patch.team_id, now)
+    runs = next_run.by_target(tx, patch.team_id, now).get(row.guest_id or row.agent_id or "", ())
+    return any(not run.awaits_repair for run in runs)
 
 
 def _undone_fixes(tx: Tx, patch: StoredOrder, target: ReportTarget) -> set[str]:
@@ -248,7 +249,10 @@ def _undone_fixes(tx: Tx, patch: StoredOrder, target: ReportTarget) -> set[str]:
     if patch.kind != "patch":
         return set()
     undone = failure_history.of_target(tx, patch).undone
-    return {name for name, version in undone if f"{name} {version}" in target.security}
+    if not undone:
+        return set()
+    held = Suspects.of_team(tx, patch.team_id).packages(status_update.place(tx, patch))  # no newer fix is among these
+    return {name for name, version in set(undone).intersection(held) if f"{name} {version}" in target.security}
 
 
 def _is_patched_since(tx: Tx, target: ReportTarget) -> bool:

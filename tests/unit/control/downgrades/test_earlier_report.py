@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from tests.unit.control.downgrades.site import Node
 
 
@@ -21,10 +23,11 @@ def test_a_report_does_not_ask_for_the_fix_that_was_downgraded_since(node: Node)
     assert "install them" not in node.http.get(report).text
 
 
-def test_a_downgrade_does_not_hide_another_fix(node: Node) -> None:
+@pytest.mark.parametrize("package", ["nginx", "openssl"])
+def test_a_downgrade_does_not_hide_another_fix(node: Node, package: str) -> None:
     report = start(node, recheck_minutes=0)
     node.work()
-    node.downgrade("nginx")
+    node.downgrade(package)
     node.newest = 3
     node.check()
     assert "install them" in node.http.get(report).text
