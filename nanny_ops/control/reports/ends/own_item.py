@@ -10,6 +10,9 @@ from nanny_ops.control.reports.target_item import item_of, package_lines, verdic
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.report import ReportItem
 
+#: No intake of data was seen, or the guest would need attention; but not every intake can be seen.
+AFTER_LOST_DATA = "If it received data in the lost time, enter that again; there is nothing else to do."
+
 
 def brief(entry: Entry) -> ReportItem:
     """Return the item for the summary."""
@@ -34,7 +37,8 @@ def _item(entry: Entry, remarks: list[str]) -> ReportItem:
     lines = [*(line for part in parts for line in part.lines), *remarks]
     advice = " ".join(_once([part.advice for part in parts]))
     if entry.end and not entry.needs_attention:
-        advice = "Nothing to do."
+        search = verdict_of(entry.target).search
+        advice = AFTER_LOST_DATA if search and search.rollbacks else "Nothing to do."
     tones = [part.tone for part in parts]
     return replace(
         parts[0],

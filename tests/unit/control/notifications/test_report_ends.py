@@ -96,7 +96,7 @@ def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
         ({"intake": [Intake(kind="mail")], "names_suspects": False}, ATTENTION, "no try that is likely to fail"),
         ({"rollbacks": 3, "names_suspects": False}, ATTENTION, "The next run goes on"),
         ({"kind": LosesByItself}, ATTENTION, "its updates are not the cause"),
-        ({"kind": BreaksAtBoot, "guilty": ""}, HELD, "Nothing to do."),
+        ({"kind": BreaksAtBoot, "guilty": ""}, HELD, "there is nothing else to do."),
         ({"kind": BreaksAtBoot, "guilty": "", "takes_pins": False}, ATTENTION, "the harm shows only at a reboot"),
     ],
 )
@@ -117,7 +117,8 @@ def test_a_guest_is_one_short_item_and_needs_attention_only_for_a_reason(
     if heading == ATTENTION:
         assert report.summary[0].items == [item]  # not wiki, which only leaves the suspect
     else:
-        assert (report.severity, item.advice) == ("warning", "Nothing to do.")
+        assert report.severity == "warning"
+        assert item.advice.startswith("Nothing to do." if "stops_at" in traits else "If it received data in the lost")
 
 
 def test_a_broken_guest_comes_first_with_its_whole_way_back_also_a_week_later(site: Site) -> None:
@@ -250,3 +251,12 @@ def test_the_data_of_a_report_names_a_broken_guest_whose_patch_has_succeeded(sit
     fleet.run(1800)
     (mail,) = site.queued()
     assert (mail["data"]["problems"], mail["data"]["to_repair"]) == ([], ["shop"])
+
+
+def test_a_search_is_not_said_to_go_on_while_runs_skip_its_guest(site: Site) -> None:
+    fleet = make(site, rollbacks=3, names_suspects=False)
+    night(site, fleet)
+    fleet.guests["shop"].has_snapshots = False
+    fleet.publish("a", breaks=("shop",))
+    fleet.order("shop")
+    assert "The next run goes on" not in fleet.morning_report()

@@ -116,7 +116,7 @@ def test_only_the_guilty_one_is_left_and_the_next_week_is_quiet(
     search = fleet.targets(fleet.runs()[0].rollout_id)["shop"].verdict.search
     assert (fleet.pending(), [one.name for one in search.held]) == ({"shop": [guilty]}, [guilty])
     assert f"It runs as before. It got {len(guest.has) - 1} updates" in report
-    assert "Nothing to do." in report
+    assert "there is nothing else to do." in report
     (reported,) = fleet.last_report().targets
     assert bare(guilty) in report.partition("The cause is ")[2].partition(", proven")[0]
     assert "is not updated" not in report  # neither an innocent application, nor the guilty one a second time
