@@ -95,6 +95,8 @@ NOT_SAVED = "not_saved"
 AUTOMATIC_UPDATES, NOT_CHECKED = "automatic_updates", "not_checked"
 #: The code for a hook of ``apt-get update`` that has failed; a dry run starts no such hook.
 REFRESH_HOOK = "refresh_hook"
+#: The code for services that had failed before the patch of a target with automatic updates.
+ALREADY_FAILED = "already_failed"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -104,7 +106,7 @@ class Caution:
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
     #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; old_kernels; automatic_updates;
-    #: not_checked; or refresh_hook.
+    #: not_checked; already_failed; or refresh_hook.
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

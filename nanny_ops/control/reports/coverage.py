@@ -10,7 +10,7 @@ from nanny_ops.control.reports import store as report_store
 from nanny_ops.control.reports.store import Child
 from nanny_ops.control.reports.subject import Subject
 from nanny_ops.control.reports.target_item import NAMED
-from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, REFRESH_HOOK, Caution
+from nanny_ops.protocol.patch_report import ALREADY_FAILED, AUTOMATIC_UPDATES, REFRESH_HOOK, Caution
 from nanny_ops.protocol.report import ReportItem
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.views.upkeep import UpkeepRow
@@ -21,12 +21,12 @@ EARLIER_RUNS = 8
 MAX_TEXTS = 5
 UPDATES = "/console/updates"
 #: The name of a target, by its place and one of its cautions.
-_Found = dict[tuple[tuple[str, str], Caution], str]
+Cautions = dict[tuple[tuple[str, str], Caution], str]
 
 
-def items(tx: Tx, subject: Subject, children: Sequence[Child], rows: Sequence[UpkeepRow]) -> Iterator[ReportItem]:
-    """Yield the items for the orders of a report, and for the patch status of its targets."""
-    found = _cautions(tx, children)
+def items(tx: Tx, subject: Subject, found: Cautions, rows: Sequence[UpkeepRow]) -> Iterator[ReportItem]:
+    """Yield the items for the cautions of a report, and for the patch status of its targets."""
+    yield from _by_text("Failed service", _with_code(found, ALREADY_FAILED))
     yield from _by_text("Failing hook", _with_code(found, REFRESH_HOOK))
     yield from _by_text("Automatic updates", _untold(tx, subject, _with_code(found, AUTOMATIC_UPDATES)))
     if pinned := [row for row in rows if row.pinned]:
@@ -37,35 +37,41 @@ def items(tx: Tx, subject: Subject, children: Sequence[Child], rows: Sequence[Up
         yield ReportItem(name=f"Not checked for updates: {software} on {first_of(owners, NAMED)}")
 
 
-def _cautions(tx: Tx, children: Sequence[Child]) -> _Found:
+def already_failed(found: Cautions) -> list[str]:
+    """Return the names of the targets on which a service had failed before the patch."""
+    return sorted(set(_with_code(found, ALREADY_FAILED).values()))
+
+
+def cautions_of(tx: Tx, children: Sequence[Child]) -> Cautions:
+    """Return the cautions of some orders."""
     reports = report_store.excerpts(tx, [child.id for child in children], "cautions")
     return {
-        (child.place, caution): child.guest or child.hostname
+        (child.place, caution): child.hostname if child.target == "host" else child.guest or child.target
         for child in children
         if child.id in reports
         for caution in reports[child.id].cautions
     }
 
 
-def _with_code(found: _Found, code: str) -> _Found:
+def _with_code(found: Cautions, code: str) -> Cautions:
     return {(place, caution): name for (place, caution), name in found.items() if caution.code == code}
 
 
-def _untold(tx: Tx, subject: Subject, found: _Found) -> _Found:
+def _untold(tx: Tx, subject: Subject, found: Cautions) -> Cautions:
     """Leave out what an earlier run of the schedule has found too: to keep automatic updates is the admin's choice."""
     if subject.run is None or not found:
         return found
     for run in report_store.earlier_runs(tx, subject.run, EARLIER_RUNS):
         places = {place for place, _ in found}
         orders = [one for one in report_store.children(tx, subject.team_id, run.order_id, run) if one.place in places]
-        told = _cautions(tx, orders)
+        told = cautions_of(tx, orders)
         found = {key: name for key, name in found.items() if key not in told}
         if not found:
             break
     return found
 
 
-def _by_text(label: str, found: _Found) -> Iterator[ReportItem]:
+def _by_text(label: str, found: Cautions) -> Iterator[ReportItem]:
     groups = _grouped((caution.text, name) for (_, caution), name in found.items())
     for text, names in groups[:MAX_TEXTS]:
         yield ReportItem(name=f"{label} on {first_of(names, NAMED)}", lines=[text])

@@ -143,7 +143,6 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         key = target_key.parse(target.target).in_order, target.name
         found.own[key] = {item.name for item in of_own}
         named = naming.of_target(tx, subject.team_id, target.place, target.name) if own.is_open else ""
-        named = named or naming.of_host(target.name)
         items = _of_target(tx, target, named, own, today.story, of_own, is_left_out=request.continues)
         found.of_targets.update((key, item) for item in items)
         if condition.needs_repair_check(own):

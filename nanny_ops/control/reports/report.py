@@ -89,13 +89,15 @@ class _Parts:
     cves: list[ReportItem]
     upgrades: list[ReportItem]
     removed_snapshots: list[ReportItem]
-    #: Security updates of the team's other targets.
     not_running: list[ReportItem]
+    #: Security updates of the team's other targets.
     outside: list[ReportItem]
     #: The open ones, by kind.
     findings: list[list[Finding]]
     unknown: list[ReportItem]
     coverage: list[ReportItem]
+    #: The targets that update themselves, and on which a patch has found a failed service.
+    already_failed: list[str]
     outlook: list[ReportItem]
 
 
@@ -178,6 +180,7 @@ def _gather(
     asked = {child.id for child in children if child.runs_updaters and child.mode == "apply"}
     without_updaters = [item for item in targets if item.order_id not in asked]  # the others have said it
     rows = [row for item in targets if (row := status.get((item.target, item.name)))]
+    cautions = coverage.cautions_of(tx, children)
     return _Parts(
         entries=entries,
         stops=held_back.with_outlook(
@@ -198,7 +201,8 @@ def _gather(
             *images.unchecked(tx, children, rows),
             *applications.left(status.get((item.target, item.name)) for item in without_updaters),
         ],
-        coverage=list(coverage.items(tx, subject, children, rows)),
+        coverage=list(coverage.items(tx, subject, cautions, rows)),
+        already_failed=coverage.already_failed(cautions),
         outlook=list(_outlook(subject, _zone(tx, subject))),
     )
 
@@ -314,7 +318,10 @@ def _zone(tx: Tx, subject: Subject) -> tzinfo | None:
 def _title(subject: Subject, parts: _Parts) -> str:
     """Return what went wrong, then what went well, then what remains; what the admin has chosen is not counted."""
     targets = [entry.target for entry in parts.entries if not (entry.left_out or _is_broken_otherwise(entry))]
-    counts = Counter(item.result for item in targets)
+    worst = [_for_title(item) for item in targets]
+    counts = Counter(
+        item.result for item, one in zip(targets, worst, strict=True) if item.result in results.DONE or not one.reasons
+    )
     others = [result for result in Result if result not in (*_GOOD, Result.UNCHANGED)]
     failed, unfinished = others[: others.index(Result.STILL_RUNNING)], others[others.index(Result.STILL_RUNNING) :]
 
@@ -322,9 +329,7 @@ def _title(subject: Subject, parts: _Parts) -> str:
         return [f"{counts[result]:,} {result}" for result in some if counts[result]]
 
     def remarks(*tones: Tone) -> list[str]:
-        found = verdicts.remarks(verdict for verdict in map(_for_title, targets) if verdict.tone in tones)
-        # Where the result is "left out" or the like, it has said what the first reason says.
-        return [text for text in found if text.partition(" ")[2] not in set(Result)]
+        return verdicts.remarks(verdict for verdict in worst if verdict.tone in tones)
 
     words = [*remarks("bad"), *numbers(failed), *numbers(_GOOD), *numbers(unfinished), *remarks("warn", "plain")]
     if broken := sum(map(_is_broken_otherwise, parts.entries)):
@@ -345,11 +350,12 @@ def _title(subject: Subject, parts: _Parts) -> str:
 
 
 def _for_title(target: ReportTarget) -> verdicts.TargetVerdict:
-    """Return a verdict without the warnings that would count a target again whose result says that it has failed."""
+    """Return a verdict with the one trouble under which a title counts a target; with none if that is its result."""
     verdict = verdict_of(target)
-    if target.result not in {Result.FAILED, Result.PARTLY_DONE}:
-        return verdict
-    return verdict.without(*(reason.code for reason in verdict.reasons if reason.entry.level == "warning"))
+    reasons = [reason for reason in verdict.reasons if verdicts.remarks([replace(verdict, reasons=[reason])])]
+    if target.result not in results.DONE:
+        reasons = [reason for reason in reasons if reason.entry.level in verdicts.DOWN]
+    return replace(verdict, reasons=reasons[:1])
 
 
 def _is_broken_otherwise(entry: Entry) -> bool:
@@ -380,6 +386,8 @@ def _lead(
         verdict = f"{counted(len(attention), 'item needs', 'items need')} attention."
     if broken := [entry.target.name for entry in parts.entries if entry.needs_repair]:
         verdict += f" To repair: {first_of(broken, NAMED)}."
+    if parts.already_failed:
+        verdict += f" On {first_of(parts.already_failed, NAMED)} a service had failed before the patch."
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
     remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
     return f"{period}. {verdict} {remains} {note}"

@@ -34,7 +34,7 @@ from nanny_ops.machine.procedure import (
 )
 from nanny_ops.machine.procedure.applications import listing, update
 from nanny_ops.machine.procedure.downgrade import automatic, image_saving, images, ordered, reporting, saving
-from nanny_ops.machine.procedure.health import readability, result, stoppage, updater_suspects
+from nanny_ops.machine.procedure.health import already_failed, readability, result, stoppage, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
 from nanny_ops.machine.procedure.outside_state import guard
@@ -163,7 +163,7 @@ class Workflow:
             lock_left=facts.lock_left,
             notes=[text[:4096] for text in [*notes.notes, *context.notes][:256]],
         )
-        return reporting.with_downgrades(context, report, _output(run_result))
+        return reporting.with_downgrades(context, already_failed.added_to(context, report), _output(run_result))
 
     def _notes(self, run_result: RunResult) -> note.Notes:
         """Return the notes of the script; it judges a restart after two seconds, and the watch knows better."""

@@ -206,4 +206,5 @@ def _with_end(run: Run, target: Target, stop: str, detail: str) -> Target:
 
 
 def _proof(own: FailureHistory, version: Version, refused: set[Version]) -> Proof:
+    """Return the proof of a suspect; the history keeps a refusal by dpkg only if that has done no harm."""
     return "installation" if version in own.search.found and version in refused else own.proof_of(version)

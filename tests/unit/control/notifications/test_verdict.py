@@ -136,3 +136,12 @@ def test_the_message_about_a_failed_backup_names_the_guest(night: ScheduledFleet
         return event_text.describe(tx, TEAM, record).title
 
     assert night.database.write_now(title) == "web1 (100) on pve1: backup failed"
+
+
+@pytest.mark.parametrize("halt_on", ["verdict", "outcome"])
+def test_a_title_counts_a_target_under_one_trouble(site: Site, night: ScheduledFleet, halt_on: str) -> None:
+    site.add(rules=["digest"])
+    vars(night.machines["web1"]).update(service_changes=[LOST], reboot_required=True)
+    night.add(halt_on=halt_on)
+    (report,) = watch(site, night, 1.5 * HOUR)
+    assert report["title"].endswith(f": 1 lost a service, {1 if halt_on == 'verdict' else 2} patched")

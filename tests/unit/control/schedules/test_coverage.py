@@ -6,7 +6,14 @@ from datetime import datetime
 from nanny_ops.control.db.database import Database
 from nanny_ops.protocol.logic import plan_words
 from nanny_ops.protocol.patch import ResultMetadata
-from nanny_ops.protocol.patch_report import AUTOMATIC_UPDATES, NOT_CHECKED, REFRESH_HOOK, Caution, RemainingPackage
+from nanny_ops.protocol.patch_report import (
+    ALREADY_FAILED,
+    AUTOMATIC_UPDATES,
+    NOT_CHECKED,
+    REFRESH_HOOK,
+    Caution,
+    RemainingPackage,
+)
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control.fleet.test_left_alone import row_of
@@ -15,6 +22,7 @@ from tests.unit.control.rollouts.test_plan import plan
 AUTOMATIC = Caution(code=AUTOMATIC_UPDATES, subject="cron-apt", text="It runs cron-apt.")
 SNAPS = Caution(code=NOT_CHECKED, subject="snaps", text="It has snaps.")
 HOOK = Caution(code=REFRESH_HOOK, text="No database.")
+FAILED = Caution(code=ALREADY_FAILED, text="nginx.service had failed.")
 PINNED = RemainingPackage(name="vim", old_version="1", version="2", why="pinned", security=False)
 
 
@@ -29,7 +37,7 @@ class Fleet(PackagedFleet):
         done = super()._result(job)
         if job.machine.name not in self.untidy:
             return done
-        return replace(done, report=replace(done.report, cautions=[AUTOMATIC, SNAPS, HOOK], left=[PINNED]))
+        return replace(done, report=replace(done.report, cautions=[AUTOMATIC, SNAPS, HOOK, FAILED], left=[PINNED]))
 
 
 def test_a_schedule_names_automatic_updates_once_and_the_rest_each_time(database: Database, now: datetime) -> None:
@@ -40,6 +48,8 @@ def test_a_schedule_names_automatic_updates_once_and_the_rest_each_time(database
     assert "Automatic updates on a, b" in first
     assert first.count(AUTOMATIC.text) == 1
     assert "Nothing needs attention" in first
+    assert "On a, b a service had failed before the patch." in fleet.last_report().lead
+    assert FAILED.text in first
     second = fleet.night()
     assert "Automatic updates" not in second
     assert "Failing hook on a, b" in second
