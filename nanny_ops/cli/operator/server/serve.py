@@ -72,7 +72,7 @@ def serve(
     allow_open_files()
     listener = bind(settings)
     settings = settings.model_copy(update={"port": listener.getsockname()[1]})
-    with without_full_collections():
+    with young_collections_only():
         # The import takes seconds, in which clients that start with the control plane wait instead of being refused.
         from nanny_ops.control.admin import pairing
         from nanny_ops.control.app import configure_logging, create_app
@@ -89,10 +89,10 @@ def serve(
 
 
 @contextmanager
-def without_full_collections() -> Iterator[None]:
-    """Collect only young garbage: while code is loaded, each full collection visits all of it and frees little."""
+def young_collections_only() -> Iterator[None]:
+    """Collect only young garbage: while code is loaded, nearly all that outlives one collection stays for good."""
     young, middle, old = gc.get_threshold()
-    gc.set_threshold(young, middle, 1_000_000)
+    gc.set_threshold(young, 1_000_000, 1_000_000)
     try:
         yield
     finally:
