@@ -16,6 +16,7 @@ from benchmarks._plane import EMAIL, Plane, control_plane, enrol
 from benchmarks._process import cpu_seconds
 from nanny_ops.control.app import open_database, prepare
 from nanny_ops.control.console.shared_read import CACHE_SECONDS
+from nanny_ops.control.scheduler import FLEET_INTERVAL
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import now
 from tests.support import browser
@@ -23,7 +24,11 @@ from tests.support import browser
 GUESTS = "/console/guests"
 ROUNDS, CONSOLES = 7, 50
 #: Seconds after which a visible page fetches itself without a change, as in live.js; and of one measurement at rest.
-REFRESH, REST = 300, 36
+#: The latter has each task of the scheduler's minute once.
+REFRESH, REST = 300, FLEET_INTERVAL
+#: Seconds until the work after a start has ended. The security fixes of the new fleet are announced at once, and the
+#: first check for findings follows a minute later. That check recurs, but keeps itself to 0.1 % of a core.
+SETTLING = FLEET_INTERVAL + 10
 TRANSFERRED = "() => performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0)"
 OBSERVE = """() => {
   window.longTasks = 0;
@@ -121,9 +126,10 @@ def main() -> int:
     arguments = parser.parse_args()
     with control_plane(fill) as plane, httpx.Client(base_url=plane.url, timeout=60) as http:
         http.post("/console/sign-in", data={"email": EMAIL, "password": plane.password})
+        time.sleep(SETTLING)
         figures = first_byte(http, plane, "guests", GUESTS, 100)
         figures += first_byte(http, plane, "guests by updates", f"{GUESTS}?updates=security")
-        figures += first_byte(http, plane, "overview", "/console")
+        figures += first_byte(http, plane, "overview", "/console", 300)
         figures.append(Figure("at rest, no console", at_rest(http, plane, 0), "% of a core"))
         figures.append(Figure(f"at rest, {CONSOLES} consoles", at_rest(http, plane, CONSOLES), "% of a core", 5))
         with browser.launch() as chromium:
