@@ -27,6 +27,7 @@ SERVED: dict[str, tuple[str, ...]] = {
     "pacman": ("arch", "archlinux", "archarm", "manjaro", "endeavouros", "cachyos"),
     "apk": ("alpine", "postmarketos"),
 }
+_SCRIPTS = {name: script for script, served in SERVED.items() for name in served}
 #: Unsupported distributions with the reason; they are excluded even if they are related to a supported one.
 UNSERVED = {
     "amzn": "Amazon Linux is not supported: its repositories are fixed to one release.",
@@ -51,7 +52,6 @@ def script_for(words: Iterable[str]) -> tuple[str, str]:
         if name in UNSERVED:
             return "", UNSERVED[name]
         for exact in (f"{name}:{version.partition('.')[0]}", name):
-            for script, served in SERVED.items():
-                if exact in served:
-                    return script, ""
+            if exact in _SCRIPTS:
+                return _SCRIPTS[exact], ""
     return "", ""

@@ -1,6 +1,6 @@
 """The list "Needs attention" of the overview: what is broken, then what may break, then what is unknown."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -10,7 +10,7 @@ from nanny_ops.control.activity.overview import MAX_SHOWN, Overview
 from nanny_ops.control.advisories.attention import MAX_NAMED, CveAttention
 from nanny_ops.control.findings.finding_service import by_kind
 from nanny_ops.control.fleet import guest_search
-from nanny_ops.control.fleet.guest_search import Entry, GuestQuery
+from nanny_ops.control.fleet.guest_search import Entry, Updates
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.fleet.patch_status import Assessment
 from nanny_ops.control.fleet.task import BACKUPS
@@ -66,18 +66,21 @@ class GuestCounts:
     def __init__(self, guests: Sequence[Entry]) -> None:
         """Count them."""
         self.statuses = Counter(entry.status for entry in guests)
-        self.updates = Counter(entry.updates for entry in guests)
+        by_updates = defaultdict[Updates, list[Entry]](list)
+        for entry in guests:
+            by_updates[entry.updates].append(entry)
+        self.updates = Counter({updates: len(some) for updates, some in by_updates.items()})
         #: Guests with updates of which none is known to be a security update, although some may be.
-        self.unrated = sum(entry.updates == "pending" and entry.upkeep.security is None for entry in guests)
+        self.unrated = sum(entry.upkeep.security is None for entry in by_updates["pending"])
         #: The name of each guest that is left alone, with what keeps it current.
-        self.left_alone = [(_with_end(one), one.upkeep.kept_by) for one in guests if one.updates == "left_alone"]
+        self.left_alone = [(_with_end(one), one.upkeep.kept_by) for one in by_updates["left_alone"]]
         self._guests = guests
         #: Guests with security updates, the most affected first.
-        self.exposed = guest_search.find(guests, GuestQuery(updates="security", sort="updates"))
+        self.exposed = sorted(by_updates["security"], key=guest_search.SORT_KEYS["updates"])
         self.without_repository = [entry for entry in guests if entry.upkeep.kept.lacks_repository]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
-        self.unchecked = [one for one in guests if one.updates == "unknown" and not one.upkeep.kept.lacks_repository]
-        self.reboot_ids = [entry.guest.id for entry in guest_search.find(guests, GuestQuery(updates="reboot"))]
+        self.unchecked = [one for one in by_updates["unknown"] if not one.upkeep.kept.lacks_repository]
+        self.reboot_ids = [entry.guest.id for entry in guests if entry.needs_reboot]
         self.reboots = len(self.reboot_ids)
 
     def without(self, ids: Collection[str]) -> "GuestCounts":

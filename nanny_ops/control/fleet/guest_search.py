@@ -1,6 +1,6 @@
 """Find guests by words and filters, with the state of their updates."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import cache
@@ -8,9 +8,10 @@ from typing import Any, Literal, NamedTuple
 
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.fleet import patch_status, series, usage
+from nanny_ops.control.fleet import left_alone, patch_status, series, usage
 from nanny_ops.control.fleet.patch_status import Assessment
-from nanny_ops.control.fleet.store import guest_search_store, inventory_store, proxmox_store, selection_store
+from nanny_ops.control.fleet.store import guest_search_store, inventory_store, patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store.evidence_store import REPORTED, Evidence
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.support.validators import tags
@@ -36,9 +37,19 @@ class Entry(NamedTuple):
         return _system(self.upkeep).get("version", "")
 
     @property
+    def place(self) -> tuple[str, str]:
+        """Return the key of its patch status."""
+        return _place(self.guest)
+
+    @property
     def home(self) -> tuple[str, str, str]:
         """Return cluster, node and scope; outside clusters, many nodes are called ``pve``."""
         return self.cluster, self.guest.node, self.guest.scope
+
+    @property
+    def needs_reboot(self) -> bool:
+        """Return whether its last check has asked for a reboot."""
+        return bool(self.upkeep.kept.body.get("reboot_required"))
 
     @property
     def updates(self) -> Updates:
@@ -85,22 +96,44 @@ SORT_KEYS: dict[str, Callable[[Entry], Any]] = {
 def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[Entry]:
     """Return all guests of a person's teams by VMID.
 
-    Reading their updates doubles the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
+    Reading their updates triples the time, so unless ``rated`` they are left unknown, for :func:`rate` to read a page.
     """
-    guests = selection_store.guest_summaries(tx, person.teams)
+    rows = guest_search_store.summaries(tx, person.teams, REPORTED if rated else ())
+    guests = [guest for guest, _, _ in rows]
     mute = patch_status.unreported(tx, guests, now)
-    assessed = patch_status.assess(tx, (), guests, mute, now) if rated else {}
+    assessed = {}
+    if rated:
+        evidence = _evidence(tx, person.teams, guests, {guest.id: reported for guest, _, reported in rows})
+        assessed = patch_status.assess(tx, (), guests, mute, now, left_alone.among(evidence))
     checked = {} if rated else guest_search_store.distributions(tx, person.teams)
-    clusters, systems = proxmox_store.names(tx, person.teams, "cluster"), selection_store.systems(tx, person.teams)
+    clusters = proxmox_store.names(tx, person.teams, "cluster")
     split_tags, entries = cache(lambda text: sorted(tags(text))), []
-    for guest in guests:
+    for guest, os_id, _ in rows:
         found = assessed.get(guest.id, _NOT_READ)
         status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
-        seen = _system(found).get("id") if rated else checked.get((guest.scope, f"{guest.kind}:{guest.vmid}"))
-        distribution = seen or systems.get(guest.id) or _distribution(guest)
+        seen = _system(found).get("id") if rated else checked.get(_place(guest))
+        distribution = seen or os_id or _distribution(guest)
+        if distribution == UNKNOWN and found.left_alone:  # its assessment has nothing of its checks
+            distribution = (evidence[guest.id].checked.get("system") or {}).get("id") or UNKNOWN
         cluster = clusters.get(guest.cluster_pk or "", "")
         entries.append(Entry(guest, status, cluster, split_tags(guest.tags), distribution, found))
     return entries
+
+
+def _evidence(
+    tx: Tx, teams: Collection[str], guests: Sequence[GuestSummary], reported: Mapping[str, Mapping[str, Any]]
+) -> dict[str, Evidence]:
+    """Return it by id, from the patch statuses that the assessment reads anyway."""
+    statuses = patch_status_store.get_many(tx, teams, [_place(guest) for guest in guests])
+    found = {}
+    for guest in guests:
+        status = statuses.get(_place(guest))
+        found[guest.id] = Evidence(guest.kind, guest.ostype, reported[guest.id], status.body if status else {})
+    return found
+
+
+def _place(guest: GuestSummary) -> tuple[str, str]:
+    return guest.scope, f"{guest.kind}:{guest.vmid}"
 
 
 def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:
@@ -186,11 +219,7 @@ def _passes(entry: Entry, query: GuestQuery) -> bool:
         and query.cluster in ("", entry.cluster)
         and query.distribution in ("", entry.distribution)
         and query.status in ("", entry.status)
-        and (
-            not query.updates
-            or query.updates == entry.updates
-            or (query.updates == "reboot" and bool(entry.upkeep.brief["restart_required"]))
-        )
+        and (not query.updates or query.updates == entry.updates or (query.updates == "reboot" and entry.needs_reboot))
     )
 
 

@@ -102,8 +102,13 @@ def from_outside(evidence: Evidence) -> LeftAlone | None:
 
 def of_guests(tx: Tx, ids: Collection[str]) -> dict[str, LeftAlone]:
     """Return those of some guests that are left alone, by our id; a named script may look after the others."""
+    return among(evidence_store.of_guests(tx, ids))
+
+
+def among(guests: Mapping[str, Evidence]) -> dict[str, LeftAlone]:
+    """Return the same for guests whose evidence has been read."""
     found = {}
-    for key, evidence in evidence_store.of_guests(tx, ids).items():
+    for key, evidence in guests.items():
         if not evidence.checked.get(NAMED_SCRIPT) and (answer := of(evidence)):
             found[key] = answer
     return found
@@ -134,7 +139,8 @@ def exclusion_of(guest: Guest | GuestSummary | ListedGuest | None, now: datetime
 
 def excluded(tx: Tx, teams: Collection[str], now: datetime) -> set[str]:
     """Return the ids of the teams' guests that have an exclusion."""
-    return {guest.id for guest in selection_store.maybe_excluded(tx, teams, TAG) if exclusion_of(guest, now)}
+    marked = tx.found(("maybe excluded", *teams), lambda: selection_store.maybe_excluded(tx, teams, TAG))
+    return {guest.id for guest in marked if exclusion_of(guest, now)}
 
 
 def after_order(

@@ -270,9 +270,17 @@ def _of_guest(found: Assessment) -> dict[str, Any]:
 
 
 def assess(
-    tx: Tx, hosts: Sequence[Agent], guests: Sequence[AnyGuest], mute: Collection[str], now: datetime
+    tx: Tx,
+    hosts: Sequence[Agent],
+    guests: Sequence[AnyGuest],
+    mute: Collection[str],
+    now: datetime,
+    alone: Mapping[str, LeftAlone] | None = None,
 ) -> dict[str, Assessment]:
-    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`."""
+    """Return the patch status of hosts by agent id and of guests by our id; ``mute`` is from :func:`unreported`.
+
+    A caller that knows which of the guests are left ``alone`` saves reading that.
+    """
     if not (hosts or guests):
         return {}
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
@@ -282,7 +290,7 @@ def assess(
     pending = patch_status_store.pending(
         tx, teams, scopes, targets if len(keys) <= patch_status_store.MAX_KEYS_PER_QUERY else None
     )
-    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, guests, now)
+    known = _known(tx, patch_status_store.get_many(tx, teams, keys.values()), pending, hosts, guests, now, alone)
     unknown = {item.id for item in guests if item.id in mute}
     unknown |= {item.id for item in hosts if _has_fallen_silent(item, now)}
     return {name: _assess(known, key, unknown=name in unknown) for name, key in keys.items()}
@@ -300,13 +308,14 @@ def _known(
     read_before: Sequence[Agent],
     guests: Sequence[AnyGuest],
     now: datetime,
+    alone: Mapping[str, LeftAlone] | None = None,
 ) -> _Lookup:
     scanners = {item.id: item for item in read_before}
     scanners |= agent_store.get_many(tx, {item.agent_id for item in kept.values() if item.agent_id} - scanners.keys())
     silent = {item.id for item in scanners.values() if _has_fallen_silent(item, now)}
     versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
-    by_id = left_alone.of_guests(tx, [guest.id for guest in guests])
+    by_id = left_alone.of_guests(tx, [guest.id for guest in guests]) if alone is None else alone
     by_key = {_key(guest): by_id[guest.id] for guest in guests if guest.id in by_id}
     exclusions = {_key(guest): found for guest in guests if (found := left_alone.exclusion_of(guest, now))}
     return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx, by_key, exclusions)

@@ -59,11 +59,11 @@ class Attempt(NamedTuple):
 
 
 class Machines:
-    """The guests and hosts of some teams."""
+    """Some guests and hosts."""
 
-    def __init__(self, tx: Tx, teams: Collection[str]) -> None:
-        """Read them."""
-        self.by_id = {one.id: one for one in store.machines(tx, teams)}
+    def __init__(self, some: Iterable[Machine]) -> None:
+        """Index them."""
+        self.by_id = {one.id: one for one in some}
         self.by_place = {one.place: one for one in self.by_id.values()}
 
     def at(self, place: tuple[str, str], at: datetime) -> Machine | None:
@@ -110,8 +110,8 @@ def last(tx: Tx, machines: Machines, patches: Sequence[Patch]) -> dict[str, Atte
 
 def last_of(tx: Tx, teams: Collection[str], ids: Collection[str]) -> dict[str, Attempt]:
     """Return the last patch of each guest of a page, however old that is."""
-    machines = Machines(tx, teams)
-    patches = store.last_patches_of(tx, [machines.by_id[key] for key in ids if key in machines.by_id])
+    machines = Machines(store.guests_among(tx, ids))
+    patches = store.last_patches_of(tx, machines.by_id.values())
     undone = failure_history_store.undone_patches(tx, teams)
     return {key: in_hindsight(one, undone) for key, one in last(tx, machines, patches).items()}
 

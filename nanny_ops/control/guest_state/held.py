@@ -48,7 +48,8 @@ def find(
                 updates[name].add(key)
             for name in chosen.pinned:
                 pinned[name].add(key)
-    wanted = package_store.PackageFilter(pending=True, security=True)
+    targets = {one.target if one.vmid else "host" for one in machines.by_id.values() if one.id in names}
+    wanted = package_store.PackageFilter(pending=True, security=True, targets=targets)
     for row in package_store.list_targets(tx, teams, wanted) if names else ():
         key = row.agent_id if row.target == "host" else row.guest_id or ""
         held = names.get(key, set())
@@ -66,10 +67,10 @@ def count_others(tx: Tx, entries: Collection[Entry], holds: ChosenHolds) -> dict
     counts = {}
     for team_id in {entry.guest.team_id for entry in entries}:
         suspects = Suspects.of_team(tx, team_id)
-        guests = [entry.guest for entry in entries if entry.guest.team_id == team_id]
-        places = {guest.id: (guest.scope, f"{guest.kind}:{guest.vmid}") for guest in guests}
+        places = {entry.guest.id: entry.place for entry in entries if entry.guest.team_id == team_id}
         names = {key: {*holds.of(key).others, *dict(suspects.packages(place))} for key, place in places.items()}
-        pending = package_store.pending_named(tx, team_id, {name for some in names.values() for name in some})
+        wanted = {name for some in names.values() for name in some}
+        pending = package_store.pending_named(tx, team_id, wanted, {target for _, target in places.values()})
         for key, place in places.items():
             counts[key] = sum(row.security is False and row.name in names[key] for row in pending.get(place, ()))
     return counts

@@ -29,7 +29,7 @@ class History:
 
     def __init__(self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime) -> None:
         """Read it."""
-        self.teams, self.machines, self._now = teams, Machines(tx, teams), now
+        self.teams, self.machines, self._now = teams, Machines(store.machines(tx, teams)), now
         self._schedules = {one.id: one for team_id in teams for one in schedule_store.filter_by(tx, team_id=team_id)}
         self._zones = {team_id: wording.zone_of(tx, team_id) for team_id in teams}
         self._zones |= {key: wording.zone_of(tx, one.team_id, one.window_id) for key, one in self._schedules.items()}

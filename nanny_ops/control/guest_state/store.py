@@ -98,17 +98,25 @@ class Planned(NamedTuple):
     verdict: dict[str, Any] | None
 
 
+def guests_among(tx: Tx, ids: Collection[str]) -> list[Machine]:
+    """Return a few guests, without templates and destroyed ones."""
+    return _guests(tx, guests.c.id.in_(ids))
+
+
+def _guests(tx: Tx, chosen: ColumnElement[bool]) -> list[Machine]:
+    query = select(*guests.c["id", "team_id", "name", "node", "scope", "kind", "vmid", "created_at", "status"])
+    query = query.where(chosen, guests.c.gone_at.is_(None), guests.c.template.is_not(True))
+    return [
+        Machine(key, team_id, name or str(vmid), node, scope, f"{kind}:{vmid}", vmid, since, status == "stopped")
+        for key, team_id, name, node, scope, kind, vmid, since, status in tx.connection.execute(query).all()
+    ]
+
+
 def machines(tx: Tx, teams: Collection[str]) -> list[Machine]:
     """Return guests and hosts, without templates, destroyed guests and revoked agents."""
-    query = select(*guests.c["id", "team_id", "name", "node", "scope", "kind", "vmid", "created_at", "status"])
-    query = query.where(guests.c.team_id.in_(teams), guests.c.gone_at.is_(None), guests.c.template.is_not(True))
-    found = [
-        Machine(key, team_id, name or str(vmid), node, scope, f"{kind}:{vmid}", vmid, since, status == "stopped")
-        for key, team_id, name, node, scope, kind, vmid, since, status in tx.connection.execute(query)
-    ]
     hosts = select(*agents.c["id", "team_id", "hostname", "created_at"], _SCOPE.label("scope"))
     hosts = hosts.where(agents.c.team_id.in_(teams), agents.c.status != "revoked")
-    return found + [
+    return _guests(tx, guests.c.team_id.in_(teams)) + [
         Machine(row.id, row.team_id, row.hostname, row.hostname, row.scope, host_key(row.id), None, row.created_at)
         for row in tx.connection.execute(hosts)
     ]

@@ -9,9 +9,11 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.patching import hold
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.store import offered_store, package_store, patch_store
+from nanny_ops.control.patching.store.package_store import PackageFilter, PackageOnTarget
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import KEPT_BACK, waiting_for
@@ -32,6 +34,24 @@ def _is_chosen(name: str, why: str, holds: Collection[str]) -> bool:
     if why == "exception":  # the hold may have ended since the last check, or be that of a suspect
         return first_match(name, holds) is not None
     return why in CHOSEN
+
+
+def _candidates(tx: Tx, team_id: str, guest_ids: Collection[str] | None, excluded: set[str]) -> list[PackageOnTarget]:
+    """Return the pending packages that may be held by choice; of an excluded guest these are its security fixes."""
+    rows = _packages(tx, team_id, PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK)), guest_ids)
+    if excluded:
+        fixes = _packages(tx, team_id, PackageFilter(pending=True, security=True), excluded)
+        rows = [row for row in rows if row.guest_id not in excluded]
+        rows += [row._replace(left_because="excluded") for row in fixes]
+    return rows
+
+
+def _packages(tx: Tx, team_id: str, wanted: PackageFilter, guest_ids: Collection[str] | None) -> list[PackageOnTarget]:
+    """Return those of some guests, or with None of all guests and hosts."""
+    if guest_ids is None:
+        return package_store.list_targets(tx, [team_id], wanted)
+    rows = package_store.list_targets(tx, [team_id], replace(wanted, targets=package_store.targets_of(tx, guest_ids)))
+    return [row for row in rows if row.guest_id in guest_ids]
 
 
 @dataclass
@@ -58,18 +78,25 @@ class ChosenHolds:
     """Those of some teams. A fix is overdue after the days of an unrated CVE; a rated one has its own deadline too."""
 
     def __init__(
-        self, tx: Tx, teams: Collection[str], settings: Settings, now: datetime, excluded: Collection[str] = ()
+        self,
+        tx: Tx,
+        teams: Collection[str],
+        settings: Settings,
+        now: datetime,
+        excluded: Collection[str] = (),
+        *,
+        only: Collection[GuestSummary] | None = None,
     ) -> None:
         """Read them; all security fixes of the guests whose ids are ``excluded`` count as held.
 
-        So do those of a guest that is left alone, and they are never overdue.
+        So do those of a guest that is left alone, and they are never overdue. ``only`` limits it to some guests.
         """
         self.days = settings.cve_unrated_days
         #: By the id of a guest, or of a host's agent.
         self.by_id: dict[str, Held] = {}
         self._by_target: dict[tuple[str, str], Held] = {}
         for team_id in teams:
-            self._read(tx, team_id, now, excluded)
+            self._read(tx, team_id, now, excluded, only)
 
     def of(self, key: str | None) -> Held:
         """Return those of a guest by its id, or of a host by that of its agent."""
@@ -79,15 +106,14 @@ class ChosenHolds:
         """Return those of an order's target."""
         return self._by_target.get((agent_id, target)) or Held()
 
-    def _read(self, tx: Tx, team_id: str, now: datetime, excluded: Collection[str]) -> None:
-        wanted = package_store.PackageFilter(pending=True, left_because=(*CHOSEN, KEPT_BACK))
-        rows = package_store.list_targets(tx, [team_id], wanted)
-        alone = left_alone.excluded(tx, [team_id], now)
-        excluded = {*excluded, *alone}
-        if excluded:
-            fixes = package_store.list_targets(tx, [team_id], package_store.PackageFilter(pending=True, security=True))
-            rows = [row for row in rows if row.guest_id not in excluded]
-            rows += [row._replace(left_because="excluded") for row in fixes if row.guest_id in excluded]
+    def _read(
+        self, tx: Tx, team_id: str, now: datetime, excluded: Collection[str], only: Collection[GuestSummary] | None
+    ) -> None:
+        if only is None:
+            ids, alone = None, left_alone.excluded(tx, [team_id], now)
+        else:
+            ids, alone = {one.id for one in only}, {one.id for one in only if left_alone.exclusion_of(one, now)}
+        rows = _candidates(tx, team_id, ids, {*excluded, *alone})
         if not rows:
             return
         active = hold.patterns_by_target(tx, team_id, {(row.agent_id, row.target) for row in rows}, now)

@@ -1,4 +1,4 @@
-"""What a read costs, in numbers that are the same on every machine: its queries, and the steps of SQLite."""
+"""What a read costs, in numbers that are the same on every machine: its queries, and the steps and rows of SQLite."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -18,6 +18,7 @@ class Cost:
 
     queries: int = 0
     steps: int = 0
+    rows: int = 0
 
 
 def cost_of(database: Database, read: Callable[[Tx], Any]) -> Cost:
@@ -31,17 +32,23 @@ def cost_of(database: Database, read: Callable[[Tx], Any]) -> Cost:
         found.steps += GROUP
         return 0
 
+    def count_row(_cursor: object, row: tuple[Any, ...]) -> tuple[Any, ...]:
+        found.rows += 1
+        return row
+
     def counted(tx: Tx) -> Any:
         event.listen(tx.connection, "before_cursor_execute", count_query)
         driver = tx.connection.connection.driver_connection
         assert driver is not None, "the connection is open"
         if database.sqlite:
             driver.set_progress_handler(count_steps, GROUP)
+            driver.row_factory = count_row
         try:
             return read(tx)
         finally:
             if database.sqlite:
                 driver.set_progress_handler(None, 0)
+                driver.row_factory = None
 
     database.read_now(counted)
     return found

@@ -1,6 +1,8 @@
 """The list of guests, and one guest."""
 
 from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime
 from typing import Annotated, Any
 
 from fastapi import Depends, Request, Response
@@ -22,7 +24,8 @@ from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Filter
 from nanny_ops.control.guest_state import attempt, held
 from nanny_ops.control.http.page import Paging
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.failure import condition
+from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.text.clock import stamp_optional
 
 router = make_router("/console/guests")
@@ -52,31 +55,33 @@ async def list_guests(visit: AsVisit, query: Wanted, paging: Paging) -> Response
     entries = await all_guests(visit, rated=query.needs_updates)
     found = guest_search.find(entries, query)
     shown = found[paging.offset : paging.offset + paging.limit]
-    shown, usage, care, patches, on_hold = await visit.control.database.read(
-        lambda tx: (
-            shown if query.needs_updates else guest_search.rate(tx, shown, visit.now),
-            guest_search.usage_of(tx, shown),
-            guest_search.care_of(tx, shown),
-            attempt.last_of(tx, visit.person.teams, [entry.guest.id for entry in shown]),
-            held.count_others(tx, shown, ChosenHolds(tx, visit.person.teams, visit.control.settings, visit.now)),
-        )
-    )
-    stories = await visit.control.database.read(lambda tx: story.by_id(tx, visit.person.teams))
-    listed, choices = paging.of(shown, len(found)), guest_search.choices(entries, query)
-    homes = Counter(entry.home for entry in found) if query.group else {}
+
+    def read(tx: Tx) -> dict[str, Any]:
+        rated = shown if query.needs_updates else guest_search.rate(tx, shown, visit.now)
+        return {"listed": paging.of(rated, len(found)), **columns_of(tx, shown, visit.control.settings, visit.now)}
+
     return visit.render(
         "guest_list.html",
-        usage=usage,
-        care=care,
-        patches=patches,
-        on_hold=on_hold,
-        conditions={key: today.condition for key, today in stories.items()},
-        homes=homes,
-        listed=listed,
+        homes=Counter(entry.home for entry in found) if query.group else {},
         query=query,
-        choices=choices,
+        choices=guest_search.choices(entries, query),
         everyone=len(entries),
+        **await visit.control.database.read(read),
     )
+
+
+def columns_of(tx: Tx, shown: Sequence[Entry], settings: Settings, now: datetime) -> dict[str, Any]:
+    """Return the columns by which the list is neither filtered nor sorted, for the guests of one page."""
+    guests = [entry.guest for entry in shown]
+    teams = {guest.team_id for guest in guests}
+    conditions = {place: one for team_id in teams for place, one in condition.of_team(tx, team_id).items()}
+    return {
+        "usage": guest_search.usage_of(tx, shown),
+        "care": guest_search.care_of(tx, shown),
+        "patches": attempt.last_of(tx, teams, [guest.id for guest in guests]),
+        "on_hold": held.count_others(tx, shown, ChosenHolds(tx, teams, settings, now, only=guests)),
+        "conditions": {entry.guest.id: conditions.get(entry.place) for entry in shown},
+    }
 
 
 @router.get("/list.csv")

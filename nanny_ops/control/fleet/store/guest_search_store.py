@@ -1,18 +1,36 @@
-"""Data of patches and backups for the guest search."""
+"""The guests of a list, with the data of their systems, patches and backups."""
 
 from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Any
 
-from sqlalchemy import func, select
+from sqlalchemy import case, func, select
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, operations
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.fleet.store.inventory_store import chunks
+from nanny_ops.control.fleet.store.selection_store import GuestSummary
 from nanny_ops.control.guests.store import guest_orders
 from nanny_ops.protocol.operation import GOOD, Outcome
+
+
+def summaries(
+    tx: Tx, teams: Collection[str], keys: Sequence[str]
+) -> list[tuple[GuestSummary, str | None, dict[str, Any]]]:
+    """Return the existing guests by VMID, each with the distribution from its guest agent, and ``keys`` of its body.
+
+    The rows are wide, so a second query for the bodies would cost as much as this one.
+    """
+    os_id = case((guests.c.kind == "qemu", guests.c.body["guest_agent"]["os_id"].as_string()))
+    query = select(*guests.c[GuestSummary._fields], os_id, *(guests.c.body[key] for key in keys))
+    query = query.where(guests.c.team_id.in_(teams), guests.c.gone_at.is_(None)).order_by(guests.c.vmid, guests.c.id)
+    width = len(GuestSummary._fields)
+    return [
+        (GuestSummary._make(row[:width]), row[width], dict(zip(keys, row[width + 1 :], strict=True)))
+        for row in tx.connection.execute(query).all()
+    ]
 
 
 def distributions(tx: Tx, teams: Collection[str]) -> dict[tuple[str, str], str | None]:

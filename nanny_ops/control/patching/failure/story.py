@@ -85,6 +85,10 @@ def of_team(tx: Tx, team_id: str) -> dict[Place, TargetStory]:
 
 def by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
     """Return those of existing guests by their ids, and of hosts by those of their agents, as :func:`of_team` does."""
+    return tx.found(("stories by id", *teams), lambda: _by_id(tx, teams))
+
+
+def _by_id(tx: Tx, teams: Collection[str]) -> dict[str, TargetStory]:
     found = {}
     for team_id in teams:
         if not (stories := of_team(tx, team_id)):

@@ -46,12 +46,16 @@ def pending_of(tx: Tx, agent_id: str, target: str) -> list[Package]:
     return [Package(**row._mapping) for row in tx.connection.execute(query.order_by(packages.c.name))]
 
 
-def pending_named(tx: Tx, team_id: str, wanted: Collection[str]) -> dict[tuple[str, str], list[Package]]:
-    """Return the pending updates of some packages in a team, by scope and target as in ``Upkeep``."""
+def pending_named(
+    tx: Tx, team_id: str, wanted: Collection[str], targets: Collection[str] | None = None
+) -> dict[tuple[str, str], list[Package]]:
+    """Return the pending updates of some packages in a team or on its ``targets``, by their keys in ``Upkeep``."""
     scope = func.coalesce(agents.c.cluster_pk, agents.c.id)
     query = select(scope, packages).join_from(packages, agents, agents.c.id == packages.c.agent_id)
     query = query.where(packages.c.team_id == team_id, agents.c.status != "revoked")
     query = query.where(packages.c.installed != packages.c.candidate)
+    if targets is not None:
+        query = query.where(packages.c.target.in_(targets))
     found: dict[tuple[str, str], list[Package]] = {}
     for chunk in _chunks(sorted(wanted)):
         for row in tx.connection.execute(query.where(packages.c.name.in_(chunk))):
@@ -158,6 +162,8 @@ class PackageFilter:
     pending: bool | None = None
     #: Any of these reasons.
     left_because: Collection[str] | None = None
+    #: Any of these targets, in whichever cluster.
+    targets: Collection[str] | None = None
 
 
 def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[PackageOnTarget]:
@@ -172,6 +178,8 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
             chosen &= packages.c[column] == value
     if wanted.left_because is not None:
         chosen &= packages.c.left_because.in_(wanted.left_because)
+    if wanted.targets is not None:
+        chosen &= packages.c.target.in_(wanted.targets)
     if wanted.pending is not None:
         chosen &= _IS_PENDING if wanted.pending else ~_IS_PENDING
     query = _on_machines(
@@ -186,6 +194,12 @@ def list_targets(tx: Tx, teams: Collection[str], wanted: PackageFilter) -> list[
     )
     rows = tx.connection.execute(query.where(chosen).order_by(agents.c.hostname, packages.c.target, agents.c.id))
     return list(map(PackageOnTarget._make, rows.all()))
+
+
+def targets_of(tx: Tx, guest_ids: Collection[str]) -> set[str]:
+    """Return the targets under which the packages of some guests are stored."""
+    queries = (select(guests.c.kind, guests.c.vmid).where(guests.c.id.in_(some)) for some in _chunks(sorted(guest_ids)))
+    return {f"{kind}:{vmid}" for query in queries for kind, vmid in tx.connection.execute(query)}
 
 
 def first_unannounced(tx: Tx, team_id: str) -> datetime | None:

@@ -1,0 +1,76 @@
+"""The rows that the guest list and the overview read as the fleet grows."""
+
+from collections.abc import Callable
+from datetime import datetime
+
+import pytest
+
+from nanny_ops.control.activity import overview
+from nanny_ops.control.db.database import Database, Tx
+from nanny_ops.control.db.tables.core import operations
+from nanny_ops.control.fleet import guest_search
+from nanny_ops.control.fleet.pages.guest import columns_of
+from nanny_ops.control.fleet.store import inventory_store, patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching.store import package_store
+from nanny_ops.control.patching.store.package_store import Package
+from nanny_ops.control.settings import Settings
+from nanny_ops.protocol.exclusion import TAG
+from tests.unit.control.batch_site import PERSON, TEAM, build, guest
+from tests.unit.control.cost import cost_of
+
+pytestmark = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+MORE = range(1000, 1040)
+
+
+def add_guest(tx: Tx, vmid: int, now: datetime, left_because: str, tags: str = "") -> None:
+    """Add a virtual machine with a security fix and another update."""
+    target = f"qemu:{vmid}"
+    inventory_store.add_guests(tx, [guest(vmid, f"vm{vmid}", "pve1", now, kind="qemu", ostype="l26", tags=tags)])
+    patch_status_store.put(tx, Upkeep("c1", target, TEAM, now, agent_id="a1", body={"system": {"id": "debian"}}))
+    for name, security in (("openssl", True), ("vim", False)):
+        package_store.remember(tx, [Package("a1", target, name, TEAM, "1", "2", security, "check", now, left_because)])
+
+
+@pytest.fixture(autouse=True)
+def site(database: Database, now: datetime) -> None:
+    """Write a fleet with held updates on one guest, and with one that is excluded."""
+    build(database, now)
+    order = {"id": "check", "team_id": TEAM, "kind": "patch", "status": "completed", "reason": "", "target": "host"}
+    order |= {"request": {"mode": "dry-run"}, "created_by": "survey", "lease_token": 1}
+    order |= dict.fromkeys(("created_at", "updated_at", "expires_at"), now)
+    database.write_now(lambda tx: tx.connection.execute(operations.insert(), order))
+    database.write_now(lambda tx: (add_guest(tx, 200, now, "held"), add_guest(tx, 201, now, "", TAG)))
+
+
+def rows_per_guest(database: Database, now: datetime, read: Callable[[Tx], object], left_because: str = "") -> float:
+    before = cost_of(database, read)
+    database.write_now(lambda tx: [add_guest(tx, vmid, now, left_because) for vmid in MORE])
+    after = cost_of(database, read)
+    assert before.rows
+    assert after.queries == before.queries
+    return (after.rows - before.rows) / len(MORE)
+
+
+def test_the_columns_of_a_page_read_no_row_of_other_guests(database: Database, now: datetime) -> None:
+    shown = database.read_now(lambda tx: guest_search.load(tx, PERSON, now, rated=False))
+
+    def read(tx: Tx) -> None:
+        columns = columns_of(tx, guest_search.rate(tx, shown, now), Settings(), now)
+        assert columns["on_hold"]["guest-200"] == 1
+
+    assert rows_per_guest(database, now, read, "held") == 0
+
+
+@pytest.mark.parametrize(("rated", "rows"), [(False, 2), (True, 3)])
+def test_the_filters_read_a_guest_its_status_and_its_counts_once(
+    database: Database, now: datetime, rated: bool, rows: int
+) -> None:
+    assert rows_per_guest(database, now, lambda tx: guest_search.load(tx, PERSON, now, rated=rated)) == rows
+
+
+def test_one_excluded_guest_does_not_make_the_overview_read_all_fixes(database: Database, now: datetime) -> None:
+    def read(tx: Tx) -> None:
+        assert overview.load(tx, PERSON, Settings(), now).held.fixes == {"guest-200": 1, "guest-201": 1}
+
+    assert rows_per_guest(database, now, read) == 1
