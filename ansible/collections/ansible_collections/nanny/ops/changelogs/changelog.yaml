@@ -280,5 +280,18 @@ releases:
       bugfixes:
       - patch - a node of Proxmox VE is not rebooted if that would take data of Ceph
         offline, or have HA fence other nodes.
+      minor_changes:
+      - agent role - a removal names the pins that stay in the guests.
+      - downgrade - also takes an image of a Compose project back.
+      - investigation, order, release_upgrade - new options ``guest`` and ``cluster``;
+        ``vmid`` alone names a guest too.
+      - night playbook - new; it patches all guests carefully, and fails exactly if
+        something needs attention.
+      - patch playbook - is now in the collection, and warns before a patch without
+        a snapshot.
+      - site playbook - is now in the collection, and finds its packages beside the
+        inventory or in ``dist``.
       release_summary: The collection of nanny-ops 0.8.0.
+    fragments:
+    - site-and-night.yml
     release_date: '2027-01-02'

@@ -139,7 +139,7 @@ SPEC = {
 def work(module, plane):
     """List, plan or downgrade."""
     options = module.params
-    body = _request(options, plane)
+    body = body_of(options, DOWNGRADE, target_of(plane, options))
     plan = plane.ask("plan downgrade", body=body)
     result = {"changed": False, "updates": plan["updates"]}
     if not (options["packages"] or options["search"]):
@@ -157,10 +157,6 @@ def work(module, plane):
     if not (plan["chosen"] or plan["symptoms"] or options["probes"]):
         return {**result, "msg": " ".join(plan["notes"])}
     return _downgrade(module, plane, body, result)
-
-
-def _request(options, plane):
-    return body_of(options, DOWNGRADE, target_of(plane, options))
 
 
 def _downgrade(module, plane, body, result):

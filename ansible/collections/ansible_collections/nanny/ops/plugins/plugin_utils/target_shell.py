@@ -105,9 +105,12 @@ CAN_BE_SPARED = r"""
 mark=$1 root=$2
 no() { printf '%s refused needed %s\n%s end\n' "$mark" "$(echo "$1" | tr '\n' ' ')" "$mark"; exit 0; }
 nodes=$(grep -c '^[[:space:]]*nodeid:' "$root/etc/corosync/corosync.conf" 2>/dev/null)
+[ $? -le 1 ] || [ ! -e "$root/etc/corosync/corosync.conf" ] || no "/etc/corosync/corosync.conf cannot be read."
 if [ "${nodes:-0}" -gt 1 ] && command -v pvecm >/dev/null; then
     [ -e "$root/etc/pve/corosync.conf" ] || no "/etc/pve is not mounted, so the use of HA is unknown."
-    if grep -q '^\(vm\|ct\):' "$root/etc/pve/ha/resources.cfg" 2>/dev/null; then
+    guests=$(grep -c '^\(vm\|ct\):' "$root/etc/pve/ha/resources.cfg" 2>/dev/null)
+    [ $? -le 1 ] || [ ! -e "$root/etc/pve/ha/resources.cfg" ] || no "/etc/pve/ha/resources.cfg cannot be read."
+    if [ "${guests:-0}" -gt 0 ]; then
         timeout 60 pvecm status 2>/dev/null | awk '/^Total votes:/ { total = $3 } /^Quorum:/ { needed = $2 }
             /\(local\)/ { own = $2 } END { exit !(needed && (total < needed || total - own >= needed)) }' ||
             no "'pvecm status' shows no quorum without this node, and HA resets a node without quorum."

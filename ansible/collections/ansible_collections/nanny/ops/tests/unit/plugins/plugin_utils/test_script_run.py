@@ -124,6 +124,12 @@ def test_a_node_that_its_cluster_needs_is_refused(tmp_path, nodes, votes, resour
     printed = shell(target_shell.command(target_shell.CAN_BE_SPARED, MARK, tmp_path, environment=path))
     assert ("refused" in target_shell.parse_reply(printed, MARK)) == bool(refusal)
     assert refusal in printed
+    if nodes > 1:
+        for name in ("etc/pve/ha/resources.cfg", "etc/corosync/corosync.conf"):
+            (tmp_path / name).unlink()
+            (tmp_path / name).mkdir()
+            printed = shell(target_shell.command(target_shell.CAN_BE_SPARED, MARK, tmp_path, environment=path))
+            assert "%s cannot be read" % name in printed
 
 
 def test_a_refused_node_is_not_asked_to_reboot():
