@@ -58,7 +58,11 @@ class Record:
 
 def last_seen(state_dir: Path) -> dict[str, str]:
     """Return the pins of each target that has any, by its VMID or ``host``. Raises OSError."""
-    return {path.stem: path.read_text(errors="replace") for path in sorted((state_dir / FOLDER).glob("*.txt"))}
+    try:
+        paths = sorted((state_dir / FOLDER).iterdir())  # glob would take an unreadable folder for an empty one
+    except FileNotFoundError:
+        return {}
+    return {path.stem: path.read_text(errors="replace") for path in paths if path.suffix == ".txt"}
 
 
 def _write(path: Path, content: bytes) -> None:

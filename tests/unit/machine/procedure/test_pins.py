@@ -128,3 +128,9 @@ def test_leave_names_each_pin_that_was_last_seen(tmp_path: Path) -> None:
         Record(tmp_path / "jobs", vmid).note_seen(pins)
     heading, *lines = staying_pins.describe([tmp_path]).splitlines()
     assert (PIN_FILE in heading, lines) == (True, ["  100: app=2 app=3"])
+
+
+def test_leave_tells_an_unreadable_record_from_none(tmp_path: Path) -> None:
+    assert staying_pins.describe([tmp_path]) == ""
+    (tmp_path / "pins").touch()
+    assert "cannot be read" in staying_pins.describe([tmp_path])
