@@ -52,6 +52,8 @@ class FleetOverview:
     held: dict[str, list[str]] = field(default_factory=dict)
     #: The part of ``held`` that waits for a pin or hold in a target's package manager, which nanny-ops cannot release.
     pinned: dict[str, list[str]] = field(default_factory=dict)
+    #: Sentences on the updates that a rollback or a released hold has left pinned; empty without any.
+    unheld_pins: str = ""
     #: The last twelve weeks, as one line.
     history: str = ""
     #: How many of the failed ``orders`` are patches that were rolled back, as the tries of a good night are.

@@ -177,10 +177,16 @@ def describe_reason(left_because: str) -> str:
     return REASONS.get(left_because) or left_because.replace("_", " ")
 
 
+def describe_stored_reason(left_because: str) -> str:
+    """Return those words for a later reader; a hold may have been released or have expired by then."""
+    return "was on hold at the last check" if left_because == "exception" else describe_reason(left_because)
+
+
 def _name_with_reasons(rows: Sequence[package_store.Package], details: Mapping[str, str]) -> str:
     def why(row: package_store.Package) -> str:
         detail = details.get(row.name, "")[:MAX_DETAIL].rstrip(".")
-        return f"{describe_reason(row.left_because)}: {detail}" if detail else describe_reason(row.left_because)
+        reason = describe_stored_reason(row.left_because)
+        return f"{reason}: {detail}" if detail else reason
 
     return with_rest([f"{row.name} ({why(row)})" for row in rows[:MAX_NAMED]], len(rows))
 

@@ -29,6 +29,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch import ResultMetadata
 from nanny_ops.protocol.patch_report import (
     AUTOMATIC_UPDATES,
+    BY_PACKAGE_MANAGER,
     KERNEL_PINNED,
     LEFT_FOR_NODE,
     NEXT_BOOT,
@@ -105,7 +106,7 @@ def _pinned(report: PatchReport | None, *, is_complete: bool) -> dict[str, list[
     """Return the held and pinned updates that do not stay pending, as those do that may be security fixes."""
     if report is None or not (is_complete or report.left):  # it may not have looked
         return {}
-    names = [item.name for item in report.left if item.why in ("held", "pinned") and item.security is False]
+    names = [item.name for item in report.left if item.why in BY_PACKAGE_MANAGER and item.security is False]
     return {PINNED: names[:MAX_ITEMS]}
 
 

@@ -14,7 +14,7 @@ from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.patching import hold, hold_admin
-from nanny_ops.control.patching.failure import held_suspects, hold_proposal
+from nanny_ops.control.patching.failure import held_suspects, hold_proposal, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
 from nanny_ops.control.patching.package_pattern import first_match
@@ -33,7 +33,8 @@ def page(
     """Return a page and the total: first the ``suspects``, then the holds of users, newest first."""
     first = [_of_suspect(item) for item in held_suspects.of_teams(tx, teams)] if suspects else []
     first = [item for item in first if item.id.startswith((prefix.lower(), f"exception-{prefix.lower()}"))]
-    shown = first[offset : offset + limit]
+    hint = unheld_pins.describe(unheld_pins.of_teams(tx, teams)) if first else ""
+    shown = [replace(item, hint=hint) for item in first[offset : offset + limit]]
     rows, total = hold_store.page(
         tx, teams, limit - len(shown), max(0, offset - len(first)), None if ended else now, prefix
     )
@@ -83,6 +84,8 @@ def plan_release(
 
 def _siblings(tx: Tx, suspect: HeldSuspect, *, for_all: bool) -> list[HeldSuspect]:
     """Return the other holds of its source package; a package seldom installs without those."""
+    if not suspect.siblings:
+        return []
     held = held_suspects.of_teams(tx, [suspect.team_id])
     siblings = [one for one in held if (one.package, one.version) in suspect.siblings]
     if for_all:
@@ -129,7 +132,7 @@ def of_target(tx: Tx, team_id: str, key: str, rows: Sequence[HeldPackage], now: 
 
 
 def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
-    """Return which pending updates are held back and by whom, by the id of a guest or of a host's agent."""
+    """Return which pending updates are held back and by whom, or still pinned, by the id of a guest or an agent."""
     found: dict[str, str] = {}
     for team_id in teams:
         if not (targets := _by_target(tx, team_id, now, only_pending_suspects=True)):
@@ -142,6 +145,9 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
             felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
             if felt:
                 found[key] = f"Held back: {join_names([f'{one.label} by {one.held_by}' for one in felt])}."
+    for pins in unheld_pins.of_teams(tx, teams):
+        key = _key(pins.target)
+        found[key] = f"{found.get(key, '')} {unheld_pins.describe([pins])}".strip()
     return found
 
 

@@ -71,7 +71,7 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "handled": "; ".join(item.title for item in found.handled),
         "new errors": "\n".join(found.weak_symptoms),
         "held back": _with_targets(held),
-        "pinned": _with_targets(found.pinned),
+        "pinned": f"{_with_targets(found.pinned)}\n{found.unheld_pins}".strip(),
         "last 12 weeks": found.history,
     }
 

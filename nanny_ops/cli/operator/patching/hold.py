@@ -260,6 +260,8 @@ def list_exceptions(
     active = [hold for hold in found if hold.active]
     if active and not as_json:
         typer.echo(printable(_how_to_release(active)), err=True)
+        if active[0].hint:
+            typer.echo(printable(active[0].hint), err=True)
 
 
 @app.command()

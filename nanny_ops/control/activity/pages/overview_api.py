@@ -6,6 +6,7 @@ from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.guest_state import nights, seen
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.patching.failure import unheld_pins
 from nanny_ops.control.state import Control
 from nanny_ops.protocol import kept_by
 from nanny_ops.protocol.overview import Attention, FleetOverview, NextRun
@@ -33,6 +34,7 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
             to_repair=[state.machine.name for state in fleet.broken],
             held={update: sorted(machines[key].name for key in keys) for update, keys in fleet.held.updates.items()},
             pinned={name: sorted(machines[key].name for key in keys) for name, keys in fleet.held.pinned.items()},
+            unheld_pins=unheld_pins.describe(unheld_pins.of_teams(tx, person.teams)),
             weak_symptoms=fleet.weak_symptoms,
             history=nights.in_words(fleet.history),
             agents=len(fleet.agents),

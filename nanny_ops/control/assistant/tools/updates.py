@@ -28,7 +28,7 @@ from nanny_ops.control.assistant.tools.patched_only import is_left_alone, tally_
 from nanny_ops.control.fleet import end_of_life as fleet_end_of_life
 from nanny_ops.control.fleet import installed as fleet_installed
 from nanny_ops.control.fleet.store import end_of_life_store, package_set_store
-from nanny_ops.control.patching.package import describe_reason
+from nanny_ops.control.patching.package import describe_stored_reason
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.errors import ValidationFailed
 from nanny_ops.protocol.assistant import ToolResult
@@ -298,7 +298,7 @@ def _package_row(package: Package) -> dict[str, Any]:
         "installed": package.installed,
         "available": available,
         "security": package.security,
-        **({"left": describe_reason(package.left_because)} if package.left_because else {}),
+        **({"left": describe_stored_reason(package.left_because)} if package.left_because else {}),
     }
 
 

@@ -1,7 +1,7 @@
 """The suspects that some target is offered or is still broken by, as the list of holds shows them."""
 
 import uuid
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -10,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import held_versions, pinning
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
@@ -88,14 +89,15 @@ def _find(tx: Tx, team_id: str) -> list[HeldSuspect]:
                     held.not_pending.add(target.place)
                 if retry_at := suspects.retry_at(target.place, version):
                     held.retries.append(retry_at)
+    statuses = patch_status_store.get_many(tx, [team_id], {place for held in found.values() for place in held.targets})
     return [
-        replace(held, pinned=_pinned_on(tx, held), siblings=suspects.siblings(version))
+        replace(held, pinned=_pinned_on(held, statuses), siblings=suspects.siblings(version))
         for (version, _), held in found.items()
     ]
 
 
-def _pinned_on(tx: Tx, held: HeldSuspect) -> set[Place]:
-    return {place for place in held.targets if pinning.are_pinned(tx, place, [(held.package, held.version)])}
+def _pinned_on(held: HeldSuspect, statuses: Mapping[Place, Upkeep]) -> set[Place]:
+    return {place for place in held.targets if pinning.are_pinned(statuses.get(place), [(held.package, held.version)])}
 
 
 def _pending(tx: Tx, suspects: Suspects, place: Place) -> list[Version]:

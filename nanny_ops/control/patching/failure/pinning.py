@@ -11,13 +11,13 @@ from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
-#: Its key in a patch status.
-KEY = "pins"
+KEY = pin_store.KEY
 ONLY_OURS = "The hold binds only nanny-ops, not the system's own updates."
 
 
@@ -50,15 +50,15 @@ def are_due(status: Upkeep | None, spec: PatchSpec) -> bool:
     return spec.pins is not None and spec.pins not in (pins.seen, pins.ordered)
 
 
-def are_pinned(tx: Tx, place: Place, versions: Iterable[Version]) -> bool:
+def are_pinned(status: Upkeep | None, versions: Iterable[Version]) -> bool:
     """Return whether the node has last seen a pin for each of these versions on a target."""
-    return {as_pin(*version) for version in versions}.issubset(_of(patch_status_store.find(tx, *place)).seen)
+    return {as_pin(*version) for version in versions}.issubset(_of(status).seen)
 
 
 def caveat(tx: Tx, place: Place, versions: Iterable[Version]) -> str:
     """Return the sentence to follow "held back" unless all these packages are pinned on the target."""
     packages = [version for version in versions if is_for_package_manager(version[0])]
-    return "" if are_pinned(tx, place, packages) else ONLY_OURS
+    return "" if are_pinned(patch_status_store.find(tx, *place), packages) else ONLY_OURS
 
 
 def remember(tx: Tx, place: Place, spec: PatchSpec, report: PatchReport | None) -> None:

@@ -120,7 +120,7 @@ def test_a_dry_run_marks_the_held_updates_and_they_stay_not_installed(target: st
     assert "libweb 1 2 yes yes" in text
     assert "cart 1 2 no no" in text
     assert re.findall(r"no effect on (\w+)", text) == ["libms"]
-    assert "not installed: libms (pinned in the package manager), libweb (on hold: 2 " in said("updates")
+    assert "libms (pinned in the package manager), libweb (was on hold at the last check: 2 " in said("updates")
 
 
 def test_a_pin_is_not_called_a_hold_or_a_choice(sim: PackagedFleet) -> None:
@@ -152,3 +152,18 @@ def test_the_page_of_the_guest_says_what_was_restored_and_skipped(fleet: TestCli
     page = console.get(f"/console/guests/{guest_id}").text
     assert "A patch had failed, and the rollback restored the guest." in page
     assert "with skipped updates" in page
+
+
+def test_a_released_version_is_named_as_pinned_until_the_advised_patch(sim: PackagedFleet) -> None:
+    views = ("hold list", "status", "updates")
+    said("hold remove libweb")
+    assert not any("Still pinned" in said(view) for view in views), "the rest of its source is held"
+    said("hold remove libweb-common")
+    for view in views:
+        assert re.search(r"Still pinned on shop .*: libweb, libweb-common\. To end", said(view))
+    assert "Held back: cart 2 by nanny-ops." in said("updates")
+    sim.guests["shop"].broken_by.clear()
+    (command,) = re.findall("now, run 'nanny-ops (.*?)'", said("hold list"))
+    said(f"{command} --yes")
+    sim.run(3600)
+    assert not any("Still pinned" in said(view) for view in views)

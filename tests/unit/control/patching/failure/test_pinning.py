@@ -6,7 +6,7 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.patching.failure import pinning
+from nanny_ops.control.patching.failure import pinning, unheld_pins
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import hold_list
@@ -62,3 +62,14 @@ def test_pins_are_worth_one_patch(
 ) -> None:
     status = Upkeep("c", "lxc:100", TEAM, body={pinning.KEY: {"seen": seen, "ordered": ordered}})
     assert pinning.are_due(status, PatchSpec(mode="apply", pins=wanted)) == is_due
+
+
+def test_the_innocent_updates_of_a_lone_patch_are_named_until_the_next(sim: PackagedFleet) -> None:
+    def unheld() -> dict[str, list[str]]:
+        found = sim.database.read_now(lambda tx: unheld_pins.of_teams(tx, [TEAM]))
+        return {one.target.name: one.packages for one in found}
+
+    sim.order("shop")
+    assert (list(sim.suspects()), unheld()) == (["cart"], {"shop": ["libssl"]})
+    sim.order("shop")
+    assert (sim.guests["shop"].pins, unheld()) == (["cart=2"], {})

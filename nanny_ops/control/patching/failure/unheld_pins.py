@@ -1,0 +1,77 @@
+"""Pins without a hold: a rollback pins all that it undoes, and a released version stays pinned until the next patch."""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import selection
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.guests import naming
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import held_suspects
+from nanny_ops.control.patching.failure.search import reading
+from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.store import package_store, pin_store
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.protocol.pins import as_pin
+
+
+@dataclass(frozen=True)
+class UnheldPins:
+    """The pending updates that the own apt of a target skips, although they are no held suspects."""
+
+    target: Candidate
+    packages: list[str]
+    #: The patch that removes these pins.
+    command: str
+
+
+def of_teams(tx: Tx, teams: Collection[str]) -> list[UnheldPins]:
+    """Return them by the pins that the nodes have last seen."""
+    return [one for team_id in teams for one in _of_team(tx, team_id)]
+
+
+def describe(found: Sequence[UnheldPins]) -> str:
+    """Return the sentences on these pins and their end; empty without any."""
+    if not found:
+        return ""
+    packages = join_names(sorted({name for one in found for name in one.packages}))
+    names = join_names([one.target.name for one in found])
+    where = f" on {found[0].target.name}" if len(found) > 1 else ""
+    return (
+        f"Still pinned on {names} until the next patch, and so skipped by apt: {packages}. "
+        f"To end that{where} now, run '{found[0].command}'."
+    )
+
+
+def _of_team(tx: Tx, team_id: str) -> Iterator[UnheldPins]:
+    packages = _packages(tx, team_id)
+    for target in selection.all_candidates(tx, team_id) if packages else ():
+        if target.place not in packages or (target.guest and (target.guest.gone_at or target.guest.template)):
+            continue
+        command = f"nanny-ops patch {naming.of_target(tx, team_id, target.place, target.name)}"
+        yield UnheldPins(target, packages[target.place], command)
+
+
+def _packages(tx: Tx, team_id: str) -> dict[Place, list[str]]:
+    if not (seen := pin_store.seen(tx, team_id)):
+        return {}
+    held: dict[Place, set[str]] = defaultdict(set)
+    for suspect in held_suspects.of_teams(tx, [team_id]):
+        for place in suspect.targets:
+            held[place].add(suspect.package)
+    pending = package_store.pending_named(tx, team_id, {pin.split("=")[0] for pins in seen.values() for pin in pins})
+    found, sources = {}, dict[str, str]()
+    for place, pins in seen.items():
+        names = {row.name for row in pending.get(place, ()) if as_pin(row.name, row.candidate) in pins} - held[place]
+        if names and held[place]:  # a hold pins its whole source
+            # Most targets have the same pins, so the packages of few are read.
+            if unknown := (names | held[place]) - sources.keys():
+                known = reading.source_names(tx, place)
+                sources |= {name: known.get(bare_name(name)) or bare_name(name) for name in unknown}
+            held_sources = {sources[name] for name in held[place]}
+            names = {name for name in names if sources[name] not in held_sources}
+        if names:
+            found[place] = sorted(names)
+    return found

@@ -1,0 +1,17 @@
+"""The pins that were last seen on the targets of a team."""
+
+from sqlalchemy import select
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.db.tables.patch import upkeep
+
+#: The key in the body of a patch status.
+KEY = "pins"
+
+
+def seen(tx: Tx, team_id: str) -> dict[tuple[str, str], set[str]]:
+    """Return them by scope and target, for those that have any."""
+    stored = upkeep.c.body[KEY]
+    query = select(upkeep.c.scope, upkeep.c.target, stored)
+    rows = tx.connection.execute(query.where(upkeep.c.team_id == team_id, stored.as_string().is_not(None)))
+    return {(scope, target): set(pins["seen"]) for scope, target, pins in rows if pins["seen"]}
