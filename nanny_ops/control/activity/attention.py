@@ -161,6 +161,9 @@ def _ceph_and_ha(fleet: Overview) -> Iterator[Item]:
         if shared is None or cluster["status"] == "unknown":
             continue
         drained = fleet.in_maintenance.get(cluster["id"])
+        if shared.ceph_unread:
+            detail = f"{shared.ceph_unread} Run 'ceph status' on a node."
+            yield Item("unknown", NODES, f"Health of Ceph in cluster {name} is unknown", detail)
         if shared.is_degraded:
             title, checks = f"Ceph of cluster {name} is degraded", "; ".join(shared.ceph_checks)
             if drained and (drained.rebooted or drained.step == "reboot"):  # it halts unless Ceph recovers

@@ -194,7 +194,7 @@ def _drained(progress: dict[str, maintenance_store.Progress], *states: str) -> d
 
 def _shared(tx: Tx, person: Person) -> dict[str, SharedServices]:
     clusters, _ = proxmox_store.cluster_page(tx, person.teams, fleet.MAX_ROWS, 0)
-    return {cluster.id: shared_services.of_cluster(cluster) for cluster in clusters}
+    return {cluster.id: shared_services.of_cluster(tx, cluster) for cluster in clusters}
 
 
 def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) -> set[str]:

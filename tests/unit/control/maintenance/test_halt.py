@@ -3,11 +3,13 @@
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.fleet.store import fact_store, proxmox_store
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
 from nanny_ops.machine.drain.journal import Journal
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import drain_changes
+from tests.unit.control.batch_site import PERSON
 from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
 from tests.unit.control.rollouts.test_verdict import SOCKET
@@ -234,3 +236,16 @@ def test_a_forced_abort_after_a_halt_is_mailed_with_all_that_stays(site: Site) -
     (mail,) = (one for one in admin.mails() if one not in earlier)
     for text in ("aborted", HA_MODE, AWAY):
         assert text in mail
+
+
+@pytest.mark.parametrize(
+    ("health", "state", "is_named"),
+    [("HEALTH_OK", "stale", True), ("HEALTH_OK", "ok", False), ("HEALTH_OK", "absent", False), ("", "failed", False)],
+)
+def test_a_ceph_that_no_longer_answers_does_not_pass_for_healthy(site: Site, health, state, is_named) -> None:
+    site.report("main", body={"ceph": {"health": health}})
+    (cluster,), _ = site.database.read_now(lambda tx: proxmox_store.cluster_page(tx, PERSON.teams, 1, 0, "main"))
+    about = (cluster.reported_by, "cluster.ceph", "", cluster.team_id, cluster.id)
+    fact = fact_store.Fact(*about, state, "api", "", "got timeout", site.now, site.now)
+    site.database.write_now(lambda tx: fact_store.put(tx, [fact]))
+    assert ("Ceph in cluster main is unknown. got timeout" in Admin(site).status()) is is_named
