@@ -222,19 +222,19 @@ def page(
         else patch_status_store.without_reports(tx, person.teams)
     )
     if not needs_reports:  # the state of a node depends on its report
-        kept |= patch_status_store.get_many(tx, person.teams, [_key(item) for item in hosts])
+        kept |= patch_status_store.get_many(tx, person.teams, [place_of(item) for item in hosts])
     known = _known(tx, kept, patch_status_store.pending(tx, person.teams), enrolled, guests, now)
     mute = unreported(tx, guests, now) | {item.id for item in hosts if _has_fallen_silent(item, now)}
     targets: list[Agent | AnyGuest] = [*hosts, *guests]
-    assessed = ((_assess(known, _key(item), unknown=item.id in mute), item) for item in targets)
+    assessed = ((_assess(known, place_of(item), unknown=item.id in mute), item) for item in targets)
     if wanted != TargetFilter():
         assessed = (pair for pair in assessed if _matches(pair[0], wanted, known))
     found = sorted((*_severity(*pair), position, pair[1]) for position, pair in enumerate(assessed))
     shown = [item for *_, item in found[offset : offset + limit]]
     if not needs_reports:
-        known = replace(known, upkeep=patch_status_store.get_many(tx, person.teams, [_key(item) for item in shown]))
+        known = replace(known, upkeep=patch_status_store.get_many(tx, person.teams, [place_of(item) for item in shown]))
     clusters = proxmox_store.cluster_names(tx, {item.cluster_pk for item in shown if item.cluster_pk})
-    rows = [_row(_assess(known, _key(item), unknown=item.id in mute), item, known, clusters) for item in shown]
+    rows = [_row(_assess(known, place_of(item), unknown=item.id in mute), item, known, clusters) for item in shown]
     return rows, len(found)
 
 
@@ -284,7 +284,7 @@ def assess(
     if not (hosts or guests):
         return {}
     teams = {item.team_id for item in hosts} | {item.team_id for item in guests}
-    keys = {item.id: _key(item) for item in hosts} | {item.id: _key(item) for item in guests}
+    keys = {item.id: place_of(item) for item in hosts} | {item.id: place_of(item) for item in guests}
     scopes, targets = ({key[part] for key in keys.values()} for part in (0, 1))
     # Clusters share VMIDs, so few names may match many guests; each name is looked up for each agent.
     pending = patch_status_store.pending(
@@ -316,8 +316,8 @@ def _known(
     versions = selection_store.proxmox_versions(tx, {item.team_id for item in read_before}) if read_before else {}
     proxmox = {host_key(agent_id): version for agent_id, version in versions.items()}
     by_id = left_alone.of_guests(tx, [guest.id for guest in guests]) if alone is None else alone
-    by_key = {_key(guest): by_id[guest.id] for guest in guests if guest.id in by_id}
-    exclusions = {_key(guest): found for guest in guests if (found := left_alone.exclusion_of(guest, now))}
+    by_key = {place_of(guest): by_id[guest.id] for guest in guests if guest.id in by_id}
+    exclusions = {place_of(guest): found for guest in guests if (found := left_alone.exclusion_of(guest, now))}
     return _Lookup(kept, pending, scanners, silent, now, now, proxmox, tx, by_key, exclusions)
 
 
@@ -332,7 +332,8 @@ def _has_fallen_silent(agent: Agent, now: datetime) -> bool:
     return agent.last_seen is not None and is_silent(agent, now)
 
 
-def _key(target: Agent | AnyGuest) -> tuple[str, str]:
+def place_of(target: Agent | AnyGuest) -> tuple[str, str]:
+    """Return the key under which the status and the history of a host or guest are stored."""
     if isinstance(target, Agent):
         return target.cluster_pk or target.id, host_key(target.id)
     return target.scope, f"{target.kind}:{target.vmid}"

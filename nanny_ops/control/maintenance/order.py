@@ -7,7 +7,7 @@ from typing import Literal
 from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
-from nanny_ops.control.fleet.store.patch_status_store import host_key
+from nanny_ops.control.fleet.patch_status import place_of
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.control.orders import order_service
@@ -37,11 +37,6 @@ def agent_of(run: MaintenanceRun, node: MaintenanceNode) -> Agent:
     if agent is None:
         raise NotFound(f"The agent of {node.name} is no longer in this team.")
     return agent
-
-
-def place_of(agent: Agent) -> estimate.Place:
-    """Return the key of a node's history."""
-    return agent.cluster_pk or agent.id, host_key(agent.id)
 
 
 def is_outdated(run: MaintenanceRun, node: MaintenanceNode) -> bool:

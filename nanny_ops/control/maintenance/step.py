@@ -241,7 +241,7 @@ def _handle_success(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrd
 
 
 def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> None:
-    place = maintenance_order.place_of(maintenance_order.agent_of(run, node))
+    place = patch_status.place_of(maintenance_order.agent_of(run, node))
     repair_check.record(run.tx, place, scan, scan, run.now)
     is_broken = _is_broken(run, place) and not run.request.policy.repair  # a repair is judged after its patch
     if why := _why_not_drained(run, node, scan, report):
@@ -323,7 +323,7 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
         outlook = "It is not rebooted until you resume." if node.step == "confirm" else ""
         run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())} {outlook}".strip())
     elif node.step == "confirm" and run.request.policy.repair and not run.progress.aborted_by:
-        place = maintenance_order.place_of(maintenance_order.agent_of(run, node))
+        place = patch_status.place_of(maintenance_order.agent_of(run, node))
         if _is_broken(run, place):
             run.halt(node, f"{BROKEN} It is not rebooted until you resume.")
 
