@@ -17,6 +17,7 @@ function job_of(who, command,    job) {
 }
 
 function see_cron_setting(    level) {
+    sub(/\r$/, "")
     if ($1 == "daemon" && NF > 1) {
         has_daemon = 1
         if ($2 ~ /crond$/) is_other_cron = 1
