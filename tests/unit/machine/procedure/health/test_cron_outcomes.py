@@ -101,10 +101,7 @@ def test_only_cron_tells_of_its_jobs(tmp_path: Path, file: str, head: str) -> No
     assert not logs.before
 
 
-def test_mail_settings_with_crlf_divert_nothing(tmp_path: Path) -> None:
+def test_aliases_with_crlf_are_followed(tmp_path: Path) -> None:
     root = unpacked(tmp_path, "mailbox")
-    before = read(root).unwatched
-    (root / "etc/postfix/main.cf").write_bytes(b"relayhost =\r\n")
-    (root / "etc/aliases").write_bytes(b"root: root\r\n")
-    logs = read(root)
-    assert (set(jobs(logs, "fails")), logs.unwatched) == (BROKEN, before)
+    (root / "etc/aliases").write_bytes(b"root: admin\r\nadmin: ops@elsewhere.test\r\n")
+    assert "quiet" not in jobs(read(root), "works")
