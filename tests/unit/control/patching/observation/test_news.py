@@ -139,8 +139,10 @@ def test_a_symptom_that_a_reinstalled_version_brings_back_is_mailed_again(sim: O
 def test_a_guest_that_needs_repair_is_watched_and_only_another_fault_is_mailed(sim: ObservedFleet) -> None:
     sim.leave("blog", "needs_repair")
     sim.sees("blog", sim.symptom("blog", "blog-app"), sim.symptom("blog", "tool", key="another"))
-    titles = [mail["title"] for mail in sim.mails() if mail["type"] == "regression.found"]
-    assert titles == ["blog has a regression, likely from tool"]
+    (mail,) = [mail for mail in sim.mails() if mail["type"] == "regression.found"]
+    assert mail["title"] == "blog has a regression, likely from tool"
+    assert "Nothing is downgraded automatically." in mail["body"]
+    assert "still gets its patches" not in mail["body"]
 
 
 def test_a_standing_limit_is_in_the_next_report_and_needs_no_attention(sim: ObservedFleet) -> None:
