@@ -11,6 +11,7 @@ from nanny_ops.machine.procedure.regressions.symptom import stamp
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.logic.package_list import plain
+from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.regression import APT, MAX_ENTRIES, UNATTENDED, LaterChange, SuspectedUpdate
 
 UNREAD = "Its installed packages could not be read, so a later change may be missed."
@@ -86,7 +87,7 @@ def _runs(lines: list[str]) -> list[Run]:
     for line in lines:
         match plain(line)[:255].split(" "):
             case ["upgraded", name, old, new]:
-                upgrades[bare(name)] = old, new
+                upgrades[name.partition(":")[0]] = old, new  # here even app:amd64 is a package
             case ["run", began, ended, installer, user] if installer in (APT, UNATTENDED, OURS):
                 runs.append(Run(number(began), number(ended), installer, user.strip("-")[:32], upgrades))
                 upgrades = {}
@@ -106,7 +107,7 @@ def _order(version: str) -> list[tuple[int, int, str]]:
 
 def bare(package: str) -> str:
     """Return the name of a package without its architecture."""
-    return package if is_image(package) else package.partition(":")[0]
+    return package.partition(":")[0] if is_for_package_manager(package) else package
 
 
 def noted(period: Period, found: Changes, own: Collection[str] = ()) -> Period:

@@ -157,3 +157,7 @@ def test_the_script_reads_the_history_of_apt(tmp_path: Path) -> None:
         changes.Run(now, now, *who, upgrades) for who in ((UNATTENDED, ""), (APT, "backup"), (changes.OURS, ""))
     ]
     assert changes.read(QueryResult(code=0, output=output)).runs == expected
+
+
+def test_only_a_package_has_an_architecture() -> None:
+    assert [changes.bare(name) for name in ("libc6:i386", "app:notes")] == ["libc6", "app:notes"]
