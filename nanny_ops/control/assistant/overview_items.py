@@ -47,6 +47,7 @@ def _narrowed(view: FleetView, fleet: Overview, selected: Sequence[Target]) -> O
         ],
         hosts={key: host for key, host in fleet.hosts.items() if key in ids},
         maintenances=[row for row in fleet.maintenances if row.order.id in maintenance_ids],
+        left_by_maintenance={key: left for key, left in fleet.left_by_maintenance.items() if key in maintenance_ids},
         waits=[(row, wait) for row, wait in fleet.waits if row.guest_id in ids],
         states=[state for state in fleet.states if state.machine.id in ids],
         findings=[
@@ -64,9 +65,10 @@ def _narrowed(view: FleetView, fleet: Overview, selected: Sequence[Target]) -> O
 
 
 def _maintenances_of(view: FleetView, agent_ids: set[str]) -> set[str]:
+    teams = view.person.teams
+    orders = [order for team_id in teams for order in maintenance_store.open_of_team(view.tx, team_id)]
     return {
         order.id
-        for team_id in view.person.teams
-        for order in maintenance_store.open_of_team(view.tx, team_id)
+        for order in orders + maintenance_store.recent(view.tx, teams, view.now - overview.FAILURES_FOR)
         if any(node.agent_id in agent_ids for node in maintenance_store.progress_of(order).nodes)
     }
