@@ -68,6 +68,7 @@ class Overview:
     """The state of a person's teams; ``hosts`` by the id of their agent, ``last_day`` counts orders by status."""
 
     clusters: list[dict[str, Any]]
+    #: Those that are offline, or whose status is unknown.
     nodes: list[dict[str, Any]]
     full_storages: list[dict[str, Any]]
     failed_tasks: list[dict[str, Any]]
@@ -144,7 +145,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
     progress = {order.id: maintenance_store.progress_of(order) for order in recent}
     return Overview(
         clusters=fleet.clusters(tx, person, fleet.MAX_ROWS, 0, "", now).items,
-        nodes=fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False).items,
+        nodes=_nodes(tx, person, "offline", now) + _nodes(tx, person, "unknown", now),
         full_storages=fleet.storages(tx, person, fleet.MAX_ROWS, 0, StorageFilter(full=True), now).items,
         failed_tasks=[task for task in tasks if (task["started_at"] or "") >= stamp(now - FAILURES_FOR)],
         agents=_shown(tx, active, settings, now),
@@ -195,6 +196,10 @@ def _drained(progress: dict[str, maintenance_store.Progress], *states: str) -> d
 def _shared(tx: Tx, person: Person) -> dict[str, SharedServices]:
     clusters, _ = proxmox_store.cluster_page(tx, person.teams, fleet.MAX_ROWS, 0)
     return {cluster.id: shared_services.of_cluster(tx, cluster) for cluster in clusters}
+
+
+def _nodes(tx: Tx, person: Person, status: str, now: datetime) -> list[dict[str, Any]]:
+    return fleet.nodes(tx, person, fleet.MAX_ROWS, 0, "", "", now, gone=False, status=status).items
 
 
 def _due_soon(tx: Tx, person: Person, schedules: list[Schedule], now: datetime) -> set[str]:

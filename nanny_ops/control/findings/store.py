@@ -50,7 +50,8 @@ def of_teams(tx: Tx, teams: Collection[str], finding_id: str | None = None) -> l
     """Return all findings of some teams, or the one with an ID."""
     query = select(findings).where(findings.c.team_id.in_(teams))
     rows = tx.connection.execute(query if finding_id is None else query.filter_by(id=finding_id))
-    return [StoredFinding(**row._mapping) for row in rows]
+    names = list(map(str, rows.keys()))  # the mapping of a row is slower, and each guest may have findings
+    return [StoredFinding(**dict(zip(names, row, strict=True))) for row in rows.all()]
 
 
 def put(tx: Tx, rows: Sequence[StoredFinding]) -> None:

@@ -173,7 +173,7 @@ def fits_by_updates(tx: Tx, team_id: str, candidate: Candidate, wanted: Select) 
 
 def all_candidates(tx: Tx, team_id: str) -> list[Candidate]:
     """Return all hosts and guests of a team with their systems, but without their updates."""
-    return list(_candidates(tx, [team_id], Select(os=["any"])))
+    return list(tx.found(("candidates", team_id), lambda: tuple(_candidates(tx, [team_id], Select(os=["any"])))))
 
 
 def matching(candidates: Iterable[Candidate], wanted: Select, unwanted: Select) -> Iterator[Candidate]:

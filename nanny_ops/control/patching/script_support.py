@@ -1,5 +1,8 @@
 """The further options of patch scripts, which need an agent that passes them on and a script that declares them."""
 
+import re
+from functools import lru_cache
+
 from nanny_ops.control.agents.capability import supports
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.scripts.store.script_store import Script
@@ -9,8 +12,14 @@ from nanny_ops.protocol.agents.feature import INVENTORY
 FIXES = "fixes"
 
 
+@lru_cache(maxsize=8)
+def _declared(content: bytes) -> frozenset[bytes]:
+    """Search a script once: it is long, and a forecast asks for each guest and feature."""
+    return frozenset(re.findall(rb"\n# nanny-ops: (.*)(?=\n)", content))
+
+
 def obstacle(agent: Agent, script: Script, feature: str) -> str:
     """Return the agent or script that lacks a feature, as the subject of a sentence; empty if neither does."""
-    if f"\n# nanny-ops: {feature}\n".encode() not in script.content:
+    if feature.encode() not in _declared(script.content):
         return f"The script {script.name}"
     return "" if supports(agent, INVENTORY if feature == FIXES else feature) else f"The older agent on {agent.hostname}"

@@ -35,8 +35,12 @@ class StoredFeed:
 
 def every(tx: Tx) -> dict[str, StoredFeed]:
     """Return the feeds that were ever tried, by name."""
-    query = select(advisory_feeds).order_by(advisory_feeds.c.name)
-    return tx.found(("feeds",), lambda: {row.name: StoredFeed(**row._mapping) for row in tx.connection.execute(query)})
+
+    def read() -> dict[str, StoredFeed]:
+        rows = tx.connection.execute(select(advisory_feeds).order_by(advisory_feeds.c.name))
+        return {row.name: StoredFeed(**row._mapping) for row in rows}
+
+    return tx.found(("feeds",), read)
 
 
 def locked(tx: Tx, name: str) -> StoredFeed:
