@@ -39,7 +39,7 @@ class Entry(NamedTuple):
     @property
     def place(self) -> tuple[str, str]:
         """Return the key of its patch status."""
-        return _place(self.guest)
+        return patch_status.place_of(self.guest)
 
     @property
     def home(self) -> tuple[str, str, str]:
@@ -111,7 +111,7 @@ def load(tx: Tx, person: Person, now: datetime, *, rated: bool = True) -> list[E
     for guest, os_id, _ in rows:
         found = assessed.get(guest.id, _NOT_READ)
         status = UNKNOWN if guest.id in mute else "template" if guest.template else guest.status
-        seen = _system(found).get("id") if rated else checked.get(_place(guest))
+        seen = _system(found).get("id") if rated else checked.get(patch_status.place_of(guest))
         distribution = seen or os_id or _distribution(guest)
         if distribution == UNKNOWN and found.left_alone:  # its assessment has nothing of its checks
             distribution = (evidence[guest.id].checked.get("system") or {}).get("id") or UNKNOWN
@@ -124,16 +124,12 @@ def _evidence(
     tx: Tx, teams: Collection[str], guests: Sequence[GuestSummary], reported: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, Evidence]:
     """Return it by id, from the patch statuses that the assessment reads anyway."""
-    statuses = patch_status_store.get_many(tx, teams, [_place(guest) for guest in guests])
+    statuses = patch_status_store.get_many(tx, teams, [patch_status.place_of(guest) for guest in guests])
     found = {}
     for guest in guests:
-        status = statuses.get(_place(guest))
+        status = statuses.get(patch_status.place_of(guest))
         found[guest.id] = Evidence(guest.kind, guest.ostype, reported[guest.id], status.body if status else {})
     return found
-
-
-def _place(guest: GuestSummary) -> tuple[str, str]:
-    return guest.scope, f"{guest.kind}:{guest.vmid}"
 
 
 def rate(tx: Tx, entries: Sequence[Entry], now: datetime) -> list[Entry]:

@@ -4,10 +4,11 @@ from datetime import datetime, timedelta
 
 from nanny_ops.control.activity import overview
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.patch_report import Watch
 from tests.unit.control.activity.test_order_history import add_ended
-from tests.unit.control.batch_site import PERSON, build
+from tests.unit.control.batch_site import PERSON, TEAM, build
 from tests.unit.control.schedules.site import ScheduledFleet
 
 FAILED, PASSED = {"level": "failed", "reasons": [{"code": "disk_full"}]}, {"level": "success"}
@@ -36,3 +37,12 @@ def test_unknown_health_is_listed_until_a_later_patch_has_passed_the_check(night
         return len(night.database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), night.now)).broken)
 
     assert [*map(doubtful_after, (Watch(result="unknown"), None, Watch(result="healthy")))] == [1, 1, 0]
+
+
+def test_only_offline_and_unknown_nodes_are_read(database: Database, now: datetime) -> None:
+    build(database, now)
+    for name, online, reporter in (("pve1", 1, "a1"), ("pve2", 0, "a1"), ("pve3", 1, "nobody")):
+        node = proxmox_store.Node(name, TEAM, "c1", "c1", name, "", online, "", {}, reporter, now, now)
+        database.write_now(lambda tx, node=node: proxmox_store.put(tx, node, known=False))
+    nodes = database.read_now(lambda tx: overview.load(tx, PERSON, Settings(), now)).nodes
+    assert {node["name"]: node["status"] for node in nodes} == {"pve2": "offline", "pve3": "unknown"}
