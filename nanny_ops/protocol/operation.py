@@ -206,7 +206,7 @@ class Outcome(StrEnum):
     NO_PROXMOX = (
         "no_proxmox",
         "The agent's machine is not a Proxmox VE node, or its API does not answer.",
-        "Run `nanny-agent status` on the guest's node.",
+        "Run `nanny-agent status` on the node.",
     )
     NO_GUEST_AGENT = (
         "no_guest_agent",

@@ -2,25 +2,27 @@
 
 import shutil
 from collections.abc import Callable
-from contextlib import closing, nullcontext, suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
-from nanny_ops.errors import MachineError
+from nanny_ops.errors import MachineError, ProxmoxUnreachable
 from nanny_ops.machine.drain import reading, reboot_check
-from nanny_ops.machine.drain.cluster_access import ClusterAccess
-from nanny_ops.machine.drain.evacuation import Evacuation
+from nanny_ops.machine.drain.cluster_access import POLL, ClusterAccess
+from nanny_ops.machine.drain.evacuation import BOOT, Evacuation
 from nanny_ops.machine.drain.journal import Journal
 from nanny_ops.machine.interface.verbs import DrainJob, JobResult, ProxmoxAccess
 from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
+from nanny_ops.machine.proxmox.task import PACE, Pace
 from nanny_ops.protocol.drain import ClusterReading, DrainSpec, spec_problem
 from nanny_ops.protocol.operation import Outcome
 
 _FAILURES = (MachineError, OSError, *PARSE_ERRORS)
+_Connect = Callable[[ProxmoxAccess], access.ApiClient]
 
 
-def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxAccess], access.ApiClient]) -> JobResult:
+def drain(directory: Path, job: DrainJob, path: str, connect: _Connect, pace: Pace = PACE) -> JobResult:
     """Carry out the job of a directory; ``path`` is where the node's programs are."""
     if problem := spec_problem(job.spec):
         return _result(Outcome.REFUSED, problem)
@@ -30,10 +32,24 @@ def drain(directory: Path, job: DrainJob, path: str, connect: Callable[[ProxmoxA
     try:
         # The dry run of a reboot asks as the reboot does, whatever the token may read.
         credentials = None if job.spec.action == "reboot-check" else access.read(directory.parent)
-        with closing(connect(credentials.access)) if credentials else nullcontext(Pvesh(environ=environ)) as api:
-            return execute(directory, job.spec, ClusterAccess(api, environ))
+        if credentials is None:
+            return execute(directory, job.spec, ClusterAccess(Pvesh(environ=environ), environ, pace=pace))
+        seconds = BOOT if job.spec.action == "start" else 0
+        with closing(_connect_within(seconds, connect, credentials.access, pace)) as api:
+            return execute(directory, job.spec, ClusterAccess(api, environ, pace=pace))
     except MachineError as error:
-        return _result(Outcome.NO_PROXMOX, error.message)
+        is_repeated = job.spec.action == "check" and isinstance(error, ProxmoxUnreachable)
+        return _result(Outcome.BLOCKED if is_repeated else Outcome.NO_PROXMOX, error.message)
+
+
+def _connect_within(seconds: float, connect: _Connect, settings: ProxmoxAccess, pace: Pace) -> access.ApiClient:
+    """Return a client. After a boot the agent may run before /etc/pve is mounted, which holds the API's certificate."""
+    until = pace.tick() + seconds
+    while pace.tick() < until:
+        with suppress(ProxmoxUnreachable):
+            return connect(settings)
+        pace.sleep(POLL)
+    return connect(settings)
 
 
 def execute(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
