@@ -437,6 +437,8 @@ def _in_command(tx: Tx, record: Record) -> str:
 
 def _subject(record: Record, guest: str) -> str:
     noun, _, key = record["object"].partition("/")
+    if noun == "maintenance" and record["node"]:  # its name lists all its nodes
+        return str(record["node"])
     name: str = record["name"] or guest or (key[: len(noun) + 9] if key.startswith(noun) else record["object"])
     name = f"{about} ({name})" if (about := record["detail"].get("about_name")) else name
     return f"{name} on {record['node']}" if record["node"] not in {"", name} else name

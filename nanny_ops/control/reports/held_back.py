@@ -6,7 +6,11 @@ from dataclasses import dataclass, field, replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.guests import naming
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, held_suspects, held_versions, pinning, story
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.story import TargetStory
@@ -25,7 +29,7 @@ from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.report import ReportItem
-from nanny_ops.protocol.rollout import PlannedPackage
+from nanny_ops.protocol.rollout import PlannedPackage, RolloutRequest
 from nanny_ops.protocol.text.plural import counted
 
 HEADING = "Held back"
@@ -113,9 +117,14 @@ def with_outlook(tx: Tx, subject: Subject, stops: Iterable[ReportItem]) -> list[
 
 def find(tx: Tx, subject: Subject) -> HeldItems:
     """Return what the next run will leave out or hold back on the targets of a report, as it stands now."""
-    if subject.parent is None or subject.parent.kind != "rollout":
-        return HeldItems()
-    request = request_of(subject.parent)
+    if subject.parent is not None and subject.parent.kind == "maintenance":
+        return _of_maintenance(tx, subject.parent)
+    if subject.parent is not None and subject.parent.kind == "rollout":
+        return _of_rollout(tx, subject, request_of(subject.parent))
+    return HeldItems()
+
+
+def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
     suspects = Suspects.of_team(tx, subject.team_id)
     if request.policy.mode != "apply" or not suspects.histories:
         return HeldItems()
@@ -126,7 +135,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
     stories = story.of_team(tx, subject.team_id)
     found = HeldItems(of_targets=_stopped_and_broken(tx, subject, stories))
     found.damaged.update(found.of_targets)
-    spared: dict[tuple[Version, str], list[Target]] = {}
+    spared: dict[tuple[Version, str], dict[Place, str]] = {}
     fixes: set[Version] = set()
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
@@ -137,7 +146,7 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
             packages = [item for item in packages if item.security]
         packages = [*packages, *_held_releases(tx, target, own)]
         held = set(suspects.on(target.place, ((item.name, item.version) for item in packages)))
-        held |= _left_once(tx, suspects, target)
+        held |= _left_once(tx, suspects, target.place, target.orders.patch)
         own_held = held.intersection(own.held)
         of_own = [item for item in packages if (item.name, item.version) in own_held]
         key = target_key.parse(target.target).in_order, target.name
@@ -150,25 +159,50 @@ def find(tx: Tx, subject: Subject) -> HeldItems:
         elif today.story and today.condition.may_be_broken and today.failed_at < subject.started_at:
             found.damaged.add(key)
             found.losses[key] = _of_story(target.name, today.condition.words, today.story)
-        elif today.story and (today.condition.state == "regressed" or today.has_suspicion):
-            found.losses[key] = replace(_of_story(target.name, today.words, today.story), tone="warn", headlines=1)
+        elif regression := _regression(target.name, today):
+            found.losses[key] = regression
         found.versions |= held
         fixes |= {(item.name, item.version) for item in packages if item.security}
         for version in held - own_held:
-            spared.setdefault((version, suspects.charge(target.place, version)), []).append(target)
+            spared.setdefault((version, suspects.charge(target.place, version)), {})[target.place] = target.name
     found.spared = [_spared(tx, one, charge, some, fixes) for (one, charge), some in sorted(spared.items())]
     return found
 
 
-def _spared(tx: Tx, version: Version, charge: str, targets: list[Target], fixes: set[Version]) -> Spared:
-    unpinned = [target.name for target in targets if pinning.caveat(tx, target.place, [version])]
-    return Spared(version, charge, [target.name for target in targets], version in fixes, unpinned)
+def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
+    """Return the open regressions of its nodes, and the suspects of other targets that they have left."""
+    suspects, stories = Suspects.of_team(tx, maintenance.team_id), story.of_team(tx, maintenance.team_id)
+    found = HeldItems()
+    spared: dict[tuple[Version, str], dict[Place, str]] = {}
+    for node in maintenance_store.progress_of(maintenance).nodes:
+        if (scan := order_store.find(tx, node.orders.get("scan", ""))) is None:
+            continue
+        place = status_update.place(tx, scan)
+        if regression := _regression(node.name, stories.get(place, story.SOUND)):
+            found.losses["host", node.name] = regression
+        held = {*suspects.packages(place), *_left_once(tx, suspects, place, node.orders.get("patch", ""))}
+        for version in held.difference(suspects.of(place).held):
+            found.versions.add(version)
+            spared.setdefault((version, suspects.charge(place, version)), {})[place] = node.name
+    found.spared = [_spared(tx, one, charge, some, suspects.fixes) for (one, charge), some in sorted(spared.items())]
+    return found
 
 
-def _left_once(tx: Tx, suspects: Suspects, target: Target) -> set[Version]:
+def _regression(name: str, today: TargetStory) -> ReportItem | None:
+    if today.story and (today.condition.state == "regressed" or today.has_suspicion):
+        return replace(_of_story(name, today.words, today.story), tone="warn", headlines=1)
+    return None
+
+
+def _spared(tx: Tx, version: Version, charge: str, names: dict[Place, str], fixes: set[Version]) -> Spared:
+    unpinned = [name for place, name in names.items() if pinning.caveat(tx, place, [version])]
+    return Spared(version, charge, list(names.values()), version in fixes, unpinned)
+
+
+def _left_once(tx: Tx, suspects: Suspects, place: Place, patch_id: str) -> set[Version]:
     """Return the updates that a target has left in this run only, so that they are not held any more."""
-    delayed = suspects.of(target.place).delayed
-    patch = order_store.find(tx, target.orders.patch) if delayed else None
+    delayed = suspects.of(place).delayed
+    patch = order_store.find(tx, patch_id) if delayed else None
     names = {hold.name for hold in patch.request_as(PatchSpec).held_back} if patch else set()
     return {version for version in suspects.unproven if version[0] in names.intersection(delayed)}
 

@@ -90,6 +90,11 @@ class Suspects:
         """Return the unproven suspects that are left for one run only, even where no security fix needs them."""
         return {version for version in self.unproven if not self._is_likely_and_ordinary(version)}
 
+    @cached_property
+    def fixes(self) -> set[Version]:
+        """Return the versions of the suspects' packages that are pending as a security fix on any target."""
+        return {(row.name, row.candidate) for rows in self._pending.values() for row in rows if row.security}
+
     def of(self, place: Place) -> FailureHistory:
         """Return the failure history of a target; an empty one if it has none."""
         return self.histories.get(place, _NO_HISTORY)
@@ -219,7 +224,7 @@ class Suspects:
     def _is_likely_and_ordinary(self, version: Version) -> bool:
         histories = self.versions[version]
         offers = [row for rows in self._pending.values() for row in rows if (row.name, row.candidate) == version]
-        if any(row.security for row in offers):
+        if version in self.fixes:
             return False
         if any(version not in one.held_once for own in histories for one in own.regressions_by(version)):
             return True
