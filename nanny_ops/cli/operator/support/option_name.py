@@ -39,7 +39,8 @@ def with_option_names(message: str, details: Mapping[str, Any], words: Sequence[
         last, given = field.rpartition(".")[2], _values(words, option)
         value = f" '{given[int(last)]}'" if last.isdecimal() and int(last) < len(given) else ""
         message = f"{option}{value}: {message[len(field) + 2 :]}"
-    return FIELD.sub(lambda found: _option(found[0], words, known) or found[0], message)
+    message = FIELD.sub(lambda found: _option(found[0], words, known) or found[0], message)
+    return re.sub(r"(--[a-z-]+) \(\1\)", r"\1", message)  # some messages name both the option and its field
 
 
 def _option(field: str, words: Sequence[str], known: Mapping[str, str]) -> str:

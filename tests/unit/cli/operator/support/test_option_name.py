@@ -45,6 +45,7 @@ def test_a_field_within_a_message_becomes_its_option() -> None:
         with_option_names(told, {}, words, command)
         == "No built-in script supports this target; choose one with --script."
     )
+    assert with_option_names("Add --script (script_id).", {}, words, command) == "Add --script."
     for kept in ("'script_id' is unknown.", "It ended as disk_full: /var/script_id is full."):
         assert with_option_names(kept, {}, words, command) == kept
 
