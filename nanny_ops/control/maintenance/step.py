@@ -52,6 +52,8 @@ MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 FALLBACK = timedelta(minutes=10)
 #: How long the order that starts guests waits for a node that is late from its reboot.
 LATE_BOOT = timedelta(days=1)
+#: How long an overdue reboot may still be reported, as to a control plane that has just started.
+LATE_REPORT = timedelta(minutes=2)
 NO_TIME = "It was not expected to end in time."
 ACTIVITY: dict[NodeStep, str] = {
     "plan": "reading the cluster",
@@ -113,7 +115,7 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
     """Make one transition; return a time if there is nothing more to do now."""
     if (child := run.child()) is not None:
         if child.status in OPEN:
-            return run.now + FALLBACK
+            return _await_result(run, node, child)
         _handle_result(run, node, child)
         return None
     if run.progress.aborted_by and node.step not in RETURNING:
@@ -135,6 +137,22 @@ def _step(run: MaintenanceRun, node: MaintenanceNode) -> datetime | None:
         _place_removal(run, node)
     else:
         _place(run, node, latest)
+    return None
+
+
+def _await_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> datetime | None:
+    """Halt at an overdue reboot: a node that is down cannot report the timeout, and its order expires an hour later."""
+    if child.kind != "reboot":
+        return run.now + FALLBACK
+    progress = run.progress
+    due = (child.started_at or run.now) + timedelta(seconds=run.request.reboot_timeout_seconds)
+    if run.now < due:
+        return min(due, run.now + FALLBACK)
+    if progress.waiting_since is None or progress.waiting_since < due:
+        progress.waiting_since = run.now
+    if run.now < progress.waiting_since + LATE_REPORT:
+        return progress.waiting_since + LATE_REPORT
+    run.halt(node, "It did not report back from its reboot in time. Look at its console, and resume when it runs.")
     return None
 
 

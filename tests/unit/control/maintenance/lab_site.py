@@ -61,6 +61,8 @@ class Site(Nodes):
         copied = ("reason", "timeout_seconds", "keep_quorum", "allow_quorum_loss", "force", "after_patch")
         order = RebootJob(job_id=record.id, vmid=None, **{name: getattr(record, name) for name in copied})
         directory = self.pve.job(node).with_name(record.id)
+        if directory.exists():  # the node has stayed down, and only now reports
+            return ""
         directory.mkdir()
         journal, markers = Journal(directory), iter(("before", "after"))
         journal.note(began=stamp(self.now))

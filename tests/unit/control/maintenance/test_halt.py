@@ -120,6 +120,29 @@ def test_a_halt_before_the_reboot_clears_the_flag_and_a_resumption_sets_it_again
     assert flags == ["noout"]
 
 
+def test_a_silent_node_halts_at_the_timeout_of_its_reboot(site: Site, ceph: Ceph) -> None:
+    admin = Admin(site)
+    site.patch("pve1", reboot_timeout_seconds=300)
+    site.reach("reboot")
+    site.silent.add("pve1")
+    assert [site.after(330).state, site.after(120).state] == ["running", "halted"]
+    assert "did not report back" in admin.mails()[-1]
+    assert "'ceph osd unset noout'" in admin.status()
+    site.silent.clear()
+    assert (site.after().state, ceph.flags) == ("halted", set())
+    site.do("resume")
+    assert (site.after().outcome, site.changes().count("reboot")) == ("ok", 1)
+
+
+def test_a_halt_at_a_silent_node_can_be_ended_by_force(site: Site) -> None:
+    site.patch("pve1", reboot_timeout_seconds=300)
+    site.reach("reboot")
+    site.silent.add("pve1")
+    assert site.after(450).state == "halted"
+    site.do("abort", force=True)
+    assert site.after(1).state == "aborted"
+
+
 def test_the_flag_of_a_node_that_stays_down_is_named_until_the_node_is_back(site: Site, ceph: Ceph) -> None:
     admin = Admin(site)
     site.machines["pve1"].reboot_outcome = "timed_out"
