@@ -8,6 +8,7 @@ import pytest
 from nanny_ops.control.app import prepare
 from nanny_ops.control.db.database import Database, sqlite_url
 from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.patching.store import reboot_store
 from nanny_ops.control.rollouts import ring as rollout_ring
 from tests.fakes.simulated_year import HOUR, Year
 
@@ -30,6 +31,7 @@ def test_simulated_year_violates_no_invariant(year: Year) -> None:
 
 def test_invariant_checks_fire_when_safeguards_are_disabled(year: Year, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Availability, "objections", lambda *_: iter(()))
+    monkeypatch.setattr(reboot_store, "rebooting_node", lambda *_: None)
     monkeypatch.setattr(rollout_ring, "failure_reason", lambda *_, **__: "")
     monkeypatch.setattr(Year, "_draw_fate", lambda *_: None)
     year.machines["s0c0g10"].outcome = "script_failed"
