@@ -294,4 +294,4 @@ releases:
       release_summary: The collection of nanny-ops 0.8.0.
     fragments:
     - site-and-night.yml
-    release_date: '2027-01-02'
+    release_date: '2027-01-03'
