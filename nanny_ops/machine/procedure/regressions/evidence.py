@@ -72,7 +72,7 @@ def gather(
         seen=seen,
         symptom=symptom,
         leads=found,
-        around=other_causes.look_around(readings, patched_at, found, used.paths),
+        around=other_causes.look_around(readings, good, patched_at, found, used.paths),
         packages=used.packages,
         patched_at=patched_at,
     )

@@ -1,4 +1,4 @@
-"""What else than a patch explains a symptom: its own errors, the files that they name, or a change of the admin."""
+"""What else than a patch explains a symptom: its errors, their files, another service, or a change of the admin."""
 
 import re
 import signal
@@ -6,10 +6,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 
-from nanny_ops.diagnosis.sources import error_causes
+from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.diagnosis.sources.error_causes import Cause
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container
+from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions import changes, neighbours
 from nanny_ops.machine.procedure.regressions.leads import NOT_FOUND, Leads
@@ -17,7 +18,7 @@ from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds, stamp
-from nanny_ops.protocol.regression import LaterChange
+from nanny_ops.protocol.regression import COUNTED, LaterChange
 
 #: Paths of each kind that are looked at.
 MAX_PATHS = 12
@@ -43,9 +44,17 @@ class Surroundings:
     absent: dict[str, int] = field(default_factory=dict)
     full: list[str] = field(default_factory=list)
     killed_at: int = 0
+    #: When each prerequisite, a service in the ``After=`` of a failing one, went ``up`` or ``down``; earliest first.
+    prerequisites: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
+
+    def was_down(self, name: str, time: float) -> bool:
+        """Return whether a prerequisite was down at a time. Times are whole seconds, so that second must be clear."""
+        events = self.prerequisites[name]
+        earlier = [state for at, state in events if at < time]
+        return earlier[-1:] == ["down"] and (time, "up") not in events
 
 
-def look_around(readings: Readings, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
+def look_around(readings: Readings, good: Look, since: int, leads: Leads, own_paths: Sequence[str]) -> Surroundings:
     """Ask the target about the files of some services, and about those that their errors name. Raises MachineError."""
     containers = [name.removeprefix(CONTAINER) for name in leads.services if name.startswith(CONTAINER)]
     named = list(dict.fromkeys(_PATH.findall(" ".join(leads.errors))))[:MAX_PATHS]
@@ -54,10 +63,16 @@ def look_around(readings: Readings, since: int, leads: Leads, own_paths: Sequenc
         words += [f"container={name}", *(f"mounted={path}" for path in named)]
     if not containers:
         words += [f"named={path}" for path in named]
+        if good.has_systemd and _lacks_file_or_server(leads.errors):
+            words += [f"unit={unit.name}" for unit in map(good.find, leads.services) if unit and unit.is_service]
     query = shell.query("../regressions/other_causes", str(since), *words, seconds=30, max_output=40_000)
     (answer,) = readings.ask("Its files", query)
+    return _parse(answer.output)
+
+
+def _parse(output: str) -> Surroundings:
     found = Surroundings()
-    for row in answer.output.splitlines():
+    for row in output.splitlines():
         match row[:255].split(" "):
             case ["edited", time, path]:
                 found.edited[path] = number(time)
@@ -66,11 +81,20 @@ def look_around(readings: Readings, since: int, leads: Leads, own_paths: Sequenc
                     found.permitted[path] = number(changed)
             case ["absent", time, path]:
                 found.absent[path] = number(time)
+            case ["up" | "down" as state, time, name]:
+                found.prerequisites.setdefault(name, []).append((number(time), state))
             case ["full", path]:
                 found.full.append(path)
             case ["died", time, code] if number(code) == _KILLED:
                 found.killed_at = number(time)
     return found
+
+
+def _lacks_file_or_server(errors: Sequence[str]) -> bool:
+    """Return whether a prerequisite could explain some errors; ``After=`` alone is an order, and proves no need."""
+    if any(map(error_causes.is_defect, errors)):
+        return False
+    return any(error_causes.says(error_causes.ABSENT, line) or decisive_line.blames_another(line) for line in errors)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -94,6 +118,7 @@ class Circumstances:
             *self._errors(),
             *self._named_files(),
             *self._changes(),
+            *self._prerequisites(),
             *self._containers(),
             *self._signs(),
         ]
@@ -159,6 +184,18 @@ class Circumstances:
         for name in neighbours.needed(self.period.good_state.before):
             if name in seen.stopped and not (name.startswith(CONTAINER) and seen.has_lost_engine):
                 yield Cause(f"{name} was stopped after the patch.", is_certain)
+
+    def _prerequisites(self) -> Iterator[Cause]:
+        """Name a prerequisite that was down. If an update has made that one fail, its own symptom blames the update."""
+        regression = self.symptom.regression
+        # The last time of a state is that of the check; a failed service stays down after its prerequisite is back.
+        times = [regression.since, regression.last_at] if regression.signal in COUNTED else [regression.since]
+        for name in self.around.prerequisites:
+            old = self.period.good_state.before.find(name)
+            if old is None or old.sub != "running" or old.on_demand or old.is_at_work or name in self.leads.services:
+                continue
+            if all(self.around.was_down(name, seconds(time)) for time in times):
+                yield Cause(f"It starts after {name}, which was down at that time.")
 
     def _containers(self) -> Iterator[Cause]:
         left = self.period.patches[-1].containers

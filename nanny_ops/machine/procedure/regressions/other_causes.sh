@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2086,SC2016
 # Print what else may explain a symptom; other_causes.py reads the rows. It reads no file's content.
 # Arguments: the time of the patch, then own=PATH (a script, unit or folder of the service), named=PATH (from its
-# error), container=NAME, and mounted=PATH (from the error of that container). Follows health/docker.sh.
+# error), unit=NAME, container=NAME, and mounted=PATH (from the error of that container). Follows health/docker.sh.
 export LC_ALL=C
 since=$1
 shift
@@ -43,11 +43,25 @@ container() {
         grep -vE '^/(proc|sys|dev|run|var/run|etc/(localtime|timezone))?(/|$)|\.(db|sqlite3?|log)$|^$' | head -n 5 | while read -r source; do edits "$source"; done
     timeout 5 docker events --since "$since" --until 0s -f event=die -f "container=$1" --format 'died {{.Time}} {{.Actor.Attributes.exitCode}}' | tail -n 1
 }
+# When systemd has started, stopped or lost each service that a unit is ordered after.
+prerequisites() {
+    after=$(timeout 5 systemctl show -p After -- "$1") || exit
+    started=MESSAGE_ID=39f53479d3a045ac8e11786248231fbf
+    ended='MESSAGE_ID=9d1aaa27d60140bd96365438aad20286 MESSAGE_ID=d9b373ed55a64feb8242e02dbe79a49c'
+    for name in ${after#After=}; do
+        case $name in systemd-*) continue ;; *.service) ;; *) continue ;; esac
+        entries=$(timeout 5 journalctl -q -o export -n 40 _PID=1 "UNIT=$name" $started $ended) || exit
+        printf '%s\n' "$entries" | awk -F = -v name="$name" -v started=$started '
+            $1 == "__REALTIME_TIMESTAMP" { time = substr($2, 1, length($2) - 6) }
+            $1 == "MESSAGE_ID" { state = $0 == started ? "up" : "down"; print state, time, name }'
+    done
+}
 
 for word; do
     case $word in
         own=*) edits "${word#*=}" ;;
         named=*) named "${word#*=}" "${word#*=}" ;;
+        unit=*) prerequisites "${word#*=}" ;;
         mounted=*) mounted "${word#*=}" ;;
         container=*) container "${word#*=}" ;;
     esac
