@@ -29,7 +29,7 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import announcement, prune, scheduled_scan
+from nanny_ops.control.patching import announcement, prune, reboot_overrun, scheduled_scan
 from nanny_ops.control.patching.observation import checks, news
 from nanny_ops.control.rollouts import approval, removal_window
 from nanny_ops.control.schedules import tick as schedule_tick
@@ -103,6 +103,8 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
     scheduler.add_job(_guarded(partial(_check_regressions, ticker)), Every(checks.INTERVAL))
     scheduler.add_job(_guarded(partial(_watch_nodes, ticker)), Every(node_watch.INTERVAL))
     scheduler.add_job(_guarded(partial(_call_heartbeats, ticker)), Every(heartbeat.TICK))
+    # Not at the start: the control plane may have been down with the host, whose result is then still to come.
+    scheduler.add_job(_guarded(partial(_watch_reboots, ticker)), Every(reboot_overrun.LATE_REPORT.total_seconds()))
     watch = FleetWatch(ticker.database, ticker.settings, ticker.clock)
     scheduler.add_job(_guarded(watch.tick), Every(FLEET_INTERVAL))
     address = AddressWatch(ticker.database, ticker.settings, ticker.clock)
@@ -188,6 +190,10 @@ async def _mark_unreported(ticker: Ticker) -> None:
 async def _watch_nodes(ticker: Ticker) -> None:
     if await ticker.database.read(lambda tx: node_watch.find_due(tx, ticker.clock())):
         await ticker.database.write(lambda tx: node_watch.ask(tx, ticker.clock()))
+
+
+async def _watch_reboots(ticker: Ticker) -> None:
+    await ticker.database.write(lambda tx: reboot_overrun.announce(tx, ticker.clock()))
 
 
 async def _announce_fixes(ticker: Ticker) -> None:

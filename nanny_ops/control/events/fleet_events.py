@@ -66,6 +66,7 @@ KINDS: dict[str, str] = {
     "backup.failed": "a backup failed; the task and its error",
     "patch.ended": "a patch has ended, except scheduled dry runs; outcome, target, agent and id",
     "patch.waiting": "a release upgrade has failed and waits for a repair; target, agent, id, failure, and until when",
+    "reboot.overrun": "a host has not reported back within the timeout of its reboot; agent and id",
     "reboot.ended": "a reboot has ended; outcome, target, agent and id",
     "update.ended": "the update of an agent has ended; outcome, agent and id",
     "prune.ended": "a removal of snapshots has ended; outcome, target, agent and id",

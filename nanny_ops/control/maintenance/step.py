@@ -26,6 +26,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import kernel, package
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, repair_check
+from nanny_ops.control.patching.reboot_overrun import LATE_REPORT
 from nanny_ops.control.patching.spec import PatchSummary, RebootProof
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.rollouts.store import rollout_store
@@ -52,8 +53,6 @@ MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 FALLBACK = timedelta(minutes=10)
 #: How long the order that starts guests waits for a node that is late from its reboot.
 LATE_BOOT = timedelta(days=1)
-#: How long an overdue reboot may still be reported, as to a control plane that has just started.
-LATE_REPORT = timedelta(minutes=2)
 NO_TIME = "It was not expected to end in time."
 ACTIVITY: dict[NodeStep, str] = {
     "plan": "reading the cluster",

@@ -51,6 +51,7 @@ HAPPENED = {
     "guest.template": "guest became a template",
     "node.online": "node online again",
     "node.resting": "node paused after repeated failures",
+    "reboot.overrun": "reboot is overdue",
     "restart.needed": "reboot needed",
     "restart.settled": "reboot no longer needed",
     "rollout.approval_requested": "rollout needs approval",

@@ -55,6 +55,7 @@ class RebootKind(OrderKind[RebootRequest, RebootResult, Reboot]):
     channel = REBOOT_OPERATIONS
     lifetime = timedelta(hours=1)
     uncancellable = "The agent has started this reboot; it can no longer be cancelled."
+    hidden = frozenset({"overrun"})
     outlives_expiry = reports_without_claim = False
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: RebootRequest, now: datetime) -> Draft:

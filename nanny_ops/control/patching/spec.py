@@ -201,6 +201,8 @@ class RebootSpec:
     served_storages: list[str] = field(default_factory=list)
     #: The kernel that a host is expected to start; None if that is unknown.
     kernel: str | None = None
+    #: Whether the event ``reboot.overrun`` has been emitted.
+    overrun: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

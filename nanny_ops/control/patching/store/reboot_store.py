@@ -29,6 +29,13 @@ def rebooting_node(tx: Tx, cluster_pk: str, now: datetime) -> str | None:
     return tx.connection.execute(query.where(chosen, agents.c.cluster_pk == cluster_pk).limit(1)).scalar()
 
 
+def of_silent_hosts(tx: Tx, now: datetime) -> list[StoredOrder]:
+    """Return the running reboots of hosts whose agents no longer renew the lease."""
+    running = select(operations).filter_by(status=Status.RUNNING, kind="reboot", target="host")
+    query = running.where(operations.c.lease_until <= now)
+    return [StoredOrder(**row._mapping) for row in tx.connection.execute(tx.held(query, pass_over=True))]
+
+
 #: Acknowledged reboots without a proof; an agent that made a claim reports the end by itself, with a better proof.
 _UNCONFIRMED = (
     select(operations)

@@ -8,7 +8,7 @@ import pytest
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import reboot_dry_run
 from nanny_ops.control.orders import order_service
-from nanny_ops.control.patching import reboot
+from nanny_ops.control.patching import reboot, reboot_overrun
 from nanny_ops.errors import Conflict
 from nanny_ops.lab.pve.state.ceph import Ceph
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
@@ -16,6 +16,7 @@ from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.reboot import RebootRequest
 from tests.support.tree import modules
 from tests.unit.control.batch_site import PERSON
+from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
 
 pytestmark = pytest.mark.safeguard
@@ -93,6 +94,39 @@ def test_an_unattended_reboot_waits_its_turn_whatever_the_inventory_knows(site: 
     second.request["keep_quorum"] = is_unattended
     _, reason = site.database.write_now(lambda tx: reboot.KIND.on_start_request(tx, second, site.now))
     assert ("pve1 is rebooting" in reason) is is_unattended
+
+
+def overdue_after(site: Site, seconds: int) -> bool:
+    site.run(seconds)
+    site.database.write_now(lambda tx: reboot_overrun.announce(tx, site.now))
+    first = next(job.order for job in site.jobs if job.kind == "reboot")
+    return "did not report back" in site.database.read_now(lambda tx: order_service.get(tx, PERSON, first.id)).reason
+
+
+@pytest.mark.parametrize("way", WAYS.values())
+def test_a_node_that_stays_down_is_mailed_once_long_before_its_order_expires(site: Site, way: Callable) -> None:
+    admin = Admin(site)
+    site.after_boot = site.silent.add
+    way(site)
+    for seconds in (1800, 120):
+        overdue_after(site, seconds)
+    (mail,) = admin.mails()
+    assert "pve1" in mail
+    assert "did not report back" in mail
+
+
+def test_an_overdue_node_keeps_the_next_one_waiting_and_may_still_succeed(site: Site) -> None:
+    site.report("main", body=HAS_CEPH)
+    first = order(site, timeout_seconds=300)
+    site.run(1)
+    site.silent.add("pve1")
+    order(site, "pve2")
+    assert [overdue_after(site, seconds) for seconds in (400, 30, 600)] == [False, True, True]
+    assert site.begun("reboot") == ["pve1"]
+    site.silent.clear()
+    assert not overdue_after(site, 600)
+    assert site.database.read_now(lambda tx: order_service.get(tx, PERSON, first.id)).outcome == "ok"
+    assert site.begun("reboot") == ["pve1", "pve2"]
 
 
 def test_a_reboot_in_another_cluster_is_not_waited_for(site: Site) -> None:
