@@ -6,8 +6,8 @@ from dataclasses import replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import own_machine, selection
+from nanny_ops.control.maintenance import last_seen, own_snapshots
 from nanny_ops.control.maintenance import order as maintenance_order
-from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.maintenance.run import MaintenanceRun
@@ -16,7 +16,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.forecast import Forecast, Work
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.drain import ClusterReading, Gate, gate
-from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from nanny_ops.protocol.patch_batch import Select
 
@@ -51,7 +50,7 @@ def left(tx: Tx, nodes: Sequence[MaintenanceNode]) -> list[str]:
     for node in nodes:
         if node.drained:
             locate(tx, node)
-    return drain_changes.left(nodes)
+    return last_seen.left(tx, nodes)
 
 
 def locate(tx: Tx, node: MaintenanceNode) -> None:

@@ -10,7 +10,7 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import guest, member, step
+from nanny_ops.control.maintenance import guest, last_seen, member, step
 from nanny_ops.control.maintenance import order as maintenance_order
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
@@ -99,6 +99,12 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
             created_at=stamp(order.created_at),
             finished_at=stamp_optional(order.finished_at),
         )
+
+    def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> Maintenance:
+        """Return a maintenance with its guests where they were last seen."""
+        del now
+        found = self.to_response(order)
+        return replace(found, nodes=last_seen.with_moves(tx, found.nodes))
 
 
 KIND = MaintenanceKind()

@@ -121,7 +121,7 @@ async def show_maintenance(visit: AsVisit, order_id: str) -> Response:
         found = order_service.get(tx, visit.person, order_id, "maintenance")
         children, _ = order_store.page(tx, None, visit.person.teams, ORDERS, 0, parent_id=found.id)
         row, *rows = order_history.with_names(tx, [found, *children])
-        return {"row": row, "children": rows, "maintenance": maintenance_kind.KIND.to_response(found)}
+        return {"row": row, "children": rows, "maintenance": maintenance_kind.KIND.to_detail(tx, found, visit.now)}
 
     values = await visit.control.database.read(read)
     return visit.render(

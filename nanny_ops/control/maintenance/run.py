@@ -4,6 +4,7 @@ from datetime import datetime
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
+from nanny_ops.control.maintenance import last_seen
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance import verdict as maintenance_verdict
@@ -12,7 +13,6 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.lease_store import NOT_STARTED
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.protocol import verdict as verdicts
-from nanny_ops.protocol.logic import drain_changes
 from nanny_ops.protocol.maintenance import MaintenanceNode, MaintenanceRequest, MaintenanceState, NodeState, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome, Status
 from nanny_ops.protocol.text.clock import EPOCH, parse_stamp
@@ -71,7 +71,7 @@ class MaintenanceRun:
         self.progress.waiting_since, self.progress.retry_at, self.progress.start = None, EPOCH, ""
         if not any(node.drained for node in self.progress.nodes):
             self.progress.scope = ""
-        left = drain_changes.left(self.progress.nodes) if state in ("halted", "paused") else []
+        left = last_seen.left(self.tx, self.progress.nodes) if state in ("halted", "paused") else []
         self.emit(event, self.node, reason=" ".join([reason, *left]))
 
     def halt(self, node: MaintenanceNode, reason: str) -> None:
@@ -107,7 +107,7 @@ class MaintenanceRun:
         self.reason, self.progress.scope = reason, ""
         self.order = lifecycle.move(self.tx, self.order, status, self.now, outcome=outcome.value, reason=reason)
         counts = verdicts.count(maintenance_verdict.of(self.tx, self.order, node) for node in self.progress.nodes)
-        told = " ".join([reason, *(one for one in drain_changes.left(self.progress.nodes) if one not in reason)])
+        told = " ".join([reason, *(one for one in last_seen.left(self.tx, self.progress.nodes) if one not in reason)])
         self.emit("ended", outcome=outcome.value, verdict_counts=counts, reason=told)
 
     def judge(self, node: MaintenanceNode) -> TargetVerdict:

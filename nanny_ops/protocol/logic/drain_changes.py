@@ -61,7 +61,7 @@ def _guests(node: MaintenanceNode) -> list[str]:
     for guest in node.guests:
         if guest.location not in ("", node.name):
             away.setdefault(guest.location, []).append(str(guest.vmid))
-    found = [f"Guests of {node.name} that are on {place}: {', '.join(away[place])}." for place in sorted(away)]
+    found = [f"Guests of {node.name} last seen on {place}: {', '.join(away[place])}." for place in sorted(away)]
     moving = [str(guest.vmid) for guest in node.guests if guest.target and guest.location == node.name]
     if moving and node.changed_settings is None:
         found.append(f"Guests that may have left {node.name}: {', '.join(moving)}.")

@@ -1,9 +1,13 @@
 """A halt lets Ceph heal, and the mails and the status name all that it leaves."""
 
+from datetime import timedelta
+
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import fact_store, proxmox_store
+from nanny_ops.control.maintenance.kind import KIND
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.lab.pve.state.ceph import CLEAN, DOWN_OUT_INTERVAL, Ceph
 from nanny_ops.machine.drain import evacuation
 from nanny_ops.machine.drain.journal import Journal
@@ -14,7 +18,7 @@ from tests.unit.control.maintenance.admin import Admin
 from tests.unit.control.maintenance.lab_site import Site
 from tests.unit.control.rollouts.test_verdict import SOCKET
 
-HA_MODE, AWAY = "pve1 is still in HA maintenance mode.", "Guests of pve1 that are on pve2: 200."
+HA_MODE, AWAY = "pve1 is still in HA maintenance mode.", "Guests of pve1 last seen on pve2: 200."
 
 
 @pytest.fixture
@@ -132,6 +136,21 @@ def test_a_silent_node_halts_at_the_timeout_of_its_reboot(site: Site, ceph: Ceph
     assert (site.after().state, ceph.flags) == ("halted", set())
     site.do("resume")
     assert (site.after().outcome, site.changes().count("reboot")) == ("ok", 1)
+
+
+@pytest.mark.parametrize(("age", "place"), [(0, "pve3"), (3600, "pve2")])
+def test_a_halt_names_the_newest_place_of_a_guest_that_was_moved_by_hand(site: Site, age: int, place: str) -> None:
+    admin = Admin(site)
+    site.pve.add(100, "qemu")
+    site.patch("pve1", reboot_timeout_seconds=300)
+    site.reach("reboot")
+    site.silent.add("pve1")
+    site.run(60)
+    site.report(site.by_vmid[100].name, node="pve3", moved_at=site.now, told_at=site.now - timedelta(seconds=age))
+    key = site.after(400).id
+    shown = site.database.read_now(lambda tx: KIND.to_detail(tx, order_store.find(tx, key), site.now))
+    for told in (admin.mails()[-1], admin.status(), drain_changes.left(shown.nodes)):
+        assert f"Guests of pve1 last seen on {place}: 100." in told
 
 
 def test_a_halt_at_a_silent_node_can_be_ended_by_force(site: Site) -> None:

@@ -45,7 +45,7 @@ def test_an_abort_that_cannot_bring_a_guest_home_halts_until_it_is_forced(nodes:
     nodes.database.write_now(lambda tx: order_service.cancel(tx, PERSON, nodes.key, nodes.now))
     assert nodes.after().state == "halted"
     nodes.do("abort", force=True)
-    assert "Guests of pve1 that are on pve2: 100." in drain_changes.left(nodes.after().nodes)
+    assert "Guests of pve1 last seen on pve2: 100." in drain_changes.left(nodes.after().nodes)
     with pytest.raises(Conflict, match="is aborted; you cannot resume it"):
         nodes.do("resume")
 
