@@ -46,25 +46,30 @@ report_unattended_upgrades() (
     fi
 )
 
-applies_updates() { # configuration files; the last value counts
-    grep -s -h '^apply_updates[[:space:]]*=' "$@" | tail -n 1 | grep -q -i -E '=[[:space:]]*(yes|true|on|1)[[:space:]]*$'
+applies_updates() { # dnf or yum, configuration files; the last value counts
+    truth='(yes|true|on|1)'
+    # Only dnf takes the quotes off a value.
+    if [ "$1" = dnf ]; then truth="($truth|\"$truth\"|'$truth')"; fi
+    shift
+    grep -s -h '^apply_updates[[:space:]]*=' "$@" | tail -n 1 | grep -q -i -E "=[[:space:]]*${truth}[[:space:]]*\$"
 }
 report_dnf_automatic() (
     timers=''
     if timer_fires dnf-automatic-install; then timers=' dnf-automatic-install.timer'; fi
     for timer in dnf-automatic dnf5-automatic; do
         timer_fires "$timer" || continue
-        if applies_updates "$root/usr/share/dnf5/dnf5-plugins/automatic.conf" "$root/etc/dnf/dnf5-plugins/automatic.conf" \
+        if applies_updates dnf "$root/usr/share/dnf5/dnf5-plugins/automatic.conf" "$root/etc/dnf/dnf5-plugins/automatic.conf" \
             "$root/etc/dnf/automatic.conf"; then timers="$timers $timer.timer"; fi
     done
     [ -z "$timers" ] || ended_by dnf-automatic "systemctl disable --now$timers"
 )
 
 # awk: whether a command line upgrades without asking, and neither simulates nor only downloads.
+# cron leaves the CR of a CRLF on the last word, and apt rejects such an "upgrade" or "-y".
 # shellcheck disable=SC2016 # these are awk's
 awk_upgrades='function upgrades(line) {
     line = " " line " "; gsub(/\t/, " ", line)
-    if (line ~ / (-[qyuV]*[ds][qyuV]*|--download-?only|--simulate|--dry-run|--just-print|--print-uris) /) return 0
+    if (line ~ / (-[qyuV]*[ds][qyuV]*|--download-?only|--simulate|--dry-run|--just-print|--print-uris)[ \r]/) return 0
     if (line ~ /[ \/]apk (.* )?upgrade /) return 1
     return line ~ /[ \/](apt(-get)? (.* )?(dist-|full-)?upgrade|(dnf|yum) (.* )?up(grade|date)) / && line ~ / (-[quV]*y[quV]*|-qq|--yes|--assume-?yes) /
 }
@@ -74,7 +79,7 @@ report_cron_updates() (
     cron_runs || exit 0
     # The service of yum-cron only makes this file, which its jobs ask for.
     if [ -e "$root/var/lock/subsys/yum-cron" ]; then
-        if applies_updates "$root/etc/yum/yum-cron.conf" || applies_updates "$root/etc/yum/yum-cron-hourly.conf"; then
+        if applies_updates yum "$root/etc/yum/yum-cron.conf" || applies_updates yum "$root/etc/yum/yum-cron-hourly.conf"; then
             ended_by yum-cron 'systemctl disable --now yum-cron'
         fi
     fi
@@ -123,7 +128,7 @@ user_files_have() { # extended regular expression, files or folders
 report_podman() (
     [ -x "$root/usr/bin/podman" ] || [ -x "$root/usr/local/bin/podman" ] || exit 0
     # Debian enables the timer, and a run at each boot; both update only the containers whose units ask for that.
-    asks='^AutoUpdate=(registry|local)|^[^#]*io\.containers\.autoupdate[=: "]+(registry|image|local)'
+    asks='^[[:space:]]*AutoUpdate[[:space:]]*=[[:space:]]*"?(registry|local)|^[^#]*io\.containers\.autoupdate[=: "]+(registry|image|local)'
     timer=podman-auto-update.timer
     at_boot=$root/etc/systemd/system/default.target.wants/podman-auto-update.service
     if { timer_fires podman-auto-update || [ -L "$at_boot" ]; } && user_files_have "$asks" "$root/etc/containers/systemd" "$root/etc/systemd/system"; then
