@@ -276,7 +276,8 @@ list_inventory() {
         /^[PVAo]:/ { field[substr($0, 1, 1)] = substr($0, 3) } $0 == "" { flush() } END { flush() }' "$said" "$records/installed"
 }
 package_files() {
-    awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed"
+    awk '/^P:/ { name = substr($0, 3) } /^F:/ { folder = substr($0, 3) } /^R:/ { print name "\t/" folder "/" substr($0, 3) }' "$records/installed" ||
+        mark_code_unread
 }
 install_times() {
     # apk records only the time of its last change.

@@ -49,7 +49,8 @@ list_inventory() {
 }
 
 package_files() {
-    grep -H -F -f "$work/stems" "$database"/info/*.list | sed "s|^[^:]*/\([^/:]*\)\(:[a-z0-9-]*\)\{0,1\}\.list:|\1$tab|"
+    { grep -H -F -f "$work/stems" "$database"/info/*.list || [ $? = 1 ] || mark_code_unread; } |
+        sed "s|^[^:]*/\([^/:]*\)\(:[a-z0-9-]*\)\{0,1\}\.list:|\1$tab|"
 }
 install_times() {
     stat -c "%n$tab%Y" "$database"/info/*.list | sed "s|.*/||; s/\(:[a-z0-9-]*\)\{0,1\}\.list$tab/$tab/"

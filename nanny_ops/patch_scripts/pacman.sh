@@ -258,7 +258,7 @@ list_inventory() {
         END { flush() }' "$work/repository-of" "$database"/local/*/desc
 }
 package_files() {
-    pacman -Ql </dev/null | grep -F -f "$work/stems" | sed "s/ /$tab/"
+    { pacman -Ql </dev/null || mark_code_unread; } | grep -F -f "$work/stems" | sed "s/ /$tab/"
 }
 install_times() {
     stat -c "%n$tab%Y" "$database"/local/*/desc | sed 's|-[^-]*-[^-]*/desc\([^/]*\)$|\1|; s|.*/||'

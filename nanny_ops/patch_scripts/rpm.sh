@@ -38,7 +38,7 @@ list_inventory() {
         print $1, $2, $3, source, version, (split($6, label, ":") > 1 ? label[1] ":" label[2] : ""), $5 }'
 }
 package_files() {
-    rpm -qa --qf '[%{=NAME}\t%{FILENAMES}\n]' | grep -F -f "$work/stems"
+    { rpm -qa --qf '[%{=NAME}\t%{FILENAMES}\n]' || mark_code_unread; } | grep -F -f "$work/stems"
 }
 install_times() {
     rpm -qa --qf '%{NAME}\t%{INSTALLTIME}\n'

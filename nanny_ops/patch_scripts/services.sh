@@ -5,8 +5,8 @@
 # nanny-ops: restart-also
 #
 # A script provides package_files, which prints a package and one of its files on each line, separated by a tab; it may
-# leave out the files that contain no line of $work/stems. Its install_times prints each package with the time of its
-# installation.
+# leave out the files that contain no line of $work/stems, and calls mark_code_unread if it fails. Its install_times
+# prints each package with the time of its installation.
 
 # Services whose restart would cut off a login, the network, a storage, a cluster, other workloads, or this very job.
 protected='dbus* systemd-logind elogind user@* getty* *-getty* emergency rescue rc-local local cron-* apt-daily* unattended-upgrades
@@ -96,6 +96,9 @@ interpreters_to_read() {
         $2 !~ /^(pve|spiceproxy|pmg)/ { print $1, $1, command[$1] }' "$work/script-services" -
 }
 
+# The mark is a file, since a pipeline loses exit codes and variables.
+mark_code_unread() { : >"$work/code-unread"; }
+
 # Print pid and file for the code of interpreters whose file and package are both newer than the process. The file alone
 # would also count a chmod, and the admin's own work. $work/code-unread says that the answer is incomplete.
 replaced_code() {
@@ -104,7 +107,7 @@ replaced_code() {
     [ -s "$work/interpreters" ] || return 0
     install_times >"$work/install-times"
     updated=$(cut -f 2 "$work/install-times" | sort -n | tail -n 1)
-    if ! loaded_code 120 "${updated:-0}" <"$work/interpreters" >"$work/newer" || [ -z "$updated" ]; then : >"$work/code-unread"; fi
+    if ! loaded_code 120 "${updated:-0}" <"$work/interpreters" >"$work/newer" || [ -z "$updated" ]; then mark_code_unread; fi
     [ -s "$work/newer" ] || return 0
     cut -f 1,3,4 "$work/newer" | while IFS="$tab" read -r pid file started; do
         if [ -L "$file" ]; then file=$(readlink -f "$file"); elif cd -P "${file%/*}/"; then file=$PWD/${file##*/}; fi
@@ -367,8 +370,8 @@ report_services() { # true if the upgrade went well enough for restarts
     : >"$work/owners"
     find_stale
     if $restart_services && $1; then restart_stale; fi
-    [ ! -e "$work/code-unread" ] || echo 'The modules of some processes could not be read, so more services may need a restart.'
     if [ -n "$known_inventory" ] && [ -s "$work/stale" ]; then stale_packages >"$work/owners"; fi
+    [ ! -e "$work/code-unread" ] || echo 'The modules or packages of some processes could not be read, so more services may need a restart.'
     awk -F '\t' '$2 == "failed" { print $1 }' "$work/not-restarted" >"$work/not-back"
     sort -u "$work/stale" "$work/not-back" | awk -F '\t' -v OFS='\t' 'FILENAME == ARGV[1] { why[$1] = $2; next }
         FILENAME == ARGV[2] { owners[$1] = $2; next } { print $1, why[$1], owners[$1] }' "$work/not-restarted" "$work/owners" - |

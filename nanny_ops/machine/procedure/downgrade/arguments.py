@@ -15,6 +15,10 @@ from nanny_ops.machine.procedure.job_context import JobContext
 MAX_SERVICES = 60
 #: Programs of Java, among others, count as failed after an admin has stopped them.
 _STOPPED = (128 + signal.SIGTERM, 128 + signal.SIGINT)
+_UNREAD = (
+    "The services that use the downgraded packages could not be read, so some may still run the newer version. "
+    "Restart a service that still fails."
+)
 
 
 def to_install(context: JobContext, entries: Sequence[Entry], lost: Iterable[str] = ()) -> list[str]:
@@ -45,6 +49,8 @@ def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     found = [name for name in failed if name in ran_before]
     query = uses.query(packages, *[*failed, *running][:MAX_SERVICES])
     (answer,) = target_query.run_queries(context.target, [query])
+    if (answer.code != 0 or not answer.complete) and _UNREAD not in context.notes:
+        context.notes.append(_UNREAD)
     for use in uses.read(answer):
         has_loaded_it = use.user in running and use.why != "called"
         if use.package in packages and (use.user in failed or has_loaded_it):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.downgrade import arguments
 from nanny_ops.machine.procedure.downgrade.record import Entry
 from nanny_ops.machine.procedure.health.look import Look
@@ -43,3 +44,15 @@ def test_a_service_is_restarted_only_if_it_needs_the_old_version(
 
 def test_an_order_without_restarts_does_not_restart_a_lost_service(guest: AptGuest) -> None:
     assert arguments.to_install(guest.workflow().context, ENTRIES, ["web.service"])[2:] == []
+
+
+@pytest.mark.parametrize(("code", "complete", "notes"), [(0, True, 0), (0, False, 1), (1, True, 1), (None, True, 1)])
+def test_a_failed_reading_of_the_uses_is_said_once(
+    guest: AptGuest, monkeypatch: pytest.MonkeyPatch, code: int | None, complete: bool, notes: int
+) -> None:
+    guest.job["argv"] = ["--restart-services"]
+    context, answer = guest.workflow().context, target_query.QueryResult(code=code, output="", complete=complete)
+    monkeypatch.setattr(target_query, "run_queries", lambda *_: [answer])
+    for _ in range(2):
+        assert arguments.to_install(context, ENTRIES, ["web.service"])[2:] == ["--restart-also=web.service"]
+    assert sum("could not be read" in note for note in context.notes) == notes
