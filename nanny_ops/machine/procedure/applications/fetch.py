@@ -52,9 +52,7 @@ class Fetcher:
         key = (service.image, digest)
         if key not in self._pulled:
             request = Request(service=service, old=old, digest=digest, tag=tag, room=self._rooms[old.id])
-            self._pulled[key] = self._pull(request)
-            if self._pulled[key].why == "no_room" and saved_tags.keep_only(self.context.target, []):
-                self._pulled[key] = self._pull(request)
+            self._pulled[key] = self._pull_making_room(request)
         return self._pulled[key]
 
     def previous(self, service: Service, image_id: str, digest: str) -> None:
@@ -99,6 +97,19 @@ class Fetcher:
 
     def _is_same(self, image_id: str, new: Pulled) -> bool:
         return pull.is_same(self.context.target, self.found.engine, image_id, new.details.id)
+
+    def _pull_making_room(self, request: Request) -> Pulled:
+        """Remove saved images until a pull fits, and none if all of them would not suffice."""
+        pulled = self._pull(request)
+        saved = saved_tags.sizes(self.context.target) if pulled.why == "no_room" else {}
+        while pulled.why == "no_room" and saved and sum(saved.values()) >= pulled.shortage:
+            # The need of a pull that has filled the disk is unknown, and each further try would fill it again.
+            tags = list(saved)[:1] if pulled.shortage else list(saved)
+            saved = {tag: size for tag, size in saved.items() if tag not in tags}
+            if removed := saved_tags.remove(self.context.target, tags):
+                self.context.notes.append(saved_tags.removal_note(removed))
+                pulled = self._pull(request)
+        return pulled
 
     def _pull(self, request: Request) -> Pulled:
         context = self.context

@@ -80,6 +80,8 @@ class Pulled:
     reason: str = ""
     #: Whether the registry has answered that it has no such image.
     is_unknown: bool = False
+    #: The bytes that were lacking to begin; 0 for a pull that has begun.
+    shortage: int = 0
 
 
 def waiting_tag(image: str, purpose: str = "next") -> str:
@@ -94,14 +96,19 @@ def details(target: Target, ids: Iterable[str]) -> dict[str, Details]:
     return {item.id: item for item in docker.records(run_queries(target, [query])[0], Details)}
 
 
+def listed_sizes(target: Target, name_format: str) -> dict[str, float]:
+    """Return the bytes of the images that Docker lists, each with the layers that it shares."""
+    listing = docker.command("image", "ls", "--all", "--no-trunc", "--format", name_format + " {{.Size}}")
+    (result,) = run_queries(target, [Query(argv=listing, seconds=4 * docker.SECONDS, max_output=400_000)])
+    sizes = re.findall(r"^(\S+) (\d+(?:\.\d+)?) ?([kMGT]?)B$", result.output, re.MULTILINE)
+    return {key: float(number) * _UNITS[unit] for key, number, unit in sizes}
+
+
 def rooms(target: Target, engine: Engine, images: Mapping[str, Details]) -> dict[str, int]:
     """Return for each image the bytes that the pull of its successor is expected to take."""
     if not engine.uses_containerd_store:
         return {key: round(CLASSIC_ROOM * image.size) for key, image in images.items()}
-    listing = docker.command("image", "ls", "--all", "--no-trunc", "--format", "{{.ID}} {{.Size}}")
-    (result,) = run_queries(target, [Query(argv=listing, seconds=4 * docker.SECONDS, max_output=400_000)])
-    sizes = re.findall(r"^(\S+) (\d+(?:\.\d+)?) ?([kMGT]?)B$", result.output, re.MULTILINE)
-    listed = {key: float(number) * _UNITS[unit] for key, number, unit in sizes}
+    listed = listed_sizes(target, "{{.ID}}")
     return {key: round(CONTAINERD_ROOM * (listed.get(key) or UNPACKED * image.size)) for key, image in images.items()}
 
 
@@ -149,7 +156,7 @@ def pull(target: Target, found: Found, request: Request, seconds: int) -> Pulled
     words = result.output.split()
     if result.code == _NO_ROOM and words and words[0].isdigit():
         room = f"{int(words[0]) // 1024} MiB are free for images, and about {needed // 1024} MiB are needed."
-        return Pulled(why="no_room", reason=room)
+        return Pulled(why="no_room", reason=room, shortage=(needed - int(words[0])) * 1024)
     if result.code == _STOPPED:
         return Pulled(why="no_room", reason=f"The pull was stopped when less than {reserve // 2048} MiB were free.")
     if result.code != 0 or len(words) != 2 or not all(map(image_name.DIGEST.fullmatch, words)):

@@ -39,9 +39,11 @@ def settle(context: JobContext) -> None:
     facts = context.journal.facts
     if context.job.dry_run or not facts.has_docker or facts.rolled_back or (entries := _recent(context)) is None:
         return
-    if 0 < facts.storage_free < MIN_STORAGE_FREE:
-        entries = []
-    saved_tags.keep_only(context.target, [one for entry in entries for one in entry.images])
+    wanted = [one for entry in entries for one in entry.images]
+    is_storage_low = 0 < facts.storage_free < MIN_STORAGE_FREE
+    removed = saved_tags.keep_only(context.target, [] if is_storage_low else wanted)
+    if early := [tag for tag in map(saved_tags.tag_of, wanted) if tag in removed]:
+        context.notes.append(saved_tags.removal_note(early))
 
 
 def recent_updates(context: JobContext) -> list[RecentUpdate] | None:

@@ -8,12 +8,13 @@ from typing import Any
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure.applications import discovery, pull, recreation, saved_tags
+from nanny_ops.machine.procedure.applications import discovery, fetch, pull, recreation, saved_tags
 from nanny_ops.machine.procedure.downgrade import image_saving, ordered
 from nanny_ops.machine.procedure.downgrade.record import Record
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.machine.trust import downgrade as trust
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol import downgrade
@@ -23,6 +24,7 @@ from tests.unit.machine.procedure.stage import Play
 
 pytestmark = pytest.mark.safeguard
 OLD, NEW, OTHER = (f"sha256:{digit * 64}" for digit in "123")
+REAL_PULL = pull.pull
 APP = "image:app:latest"
 UPDATE = ImageUpdate(
     project="shop", service="web", image="app:latest", image_id=NEW, digest=NEW, old_image_id=OLD, old_digest=OLD
@@ -124,8 +126,40 @@ def test_an_image_is_saved_for_two_weeks_if_its_storage_has_room(
     guest: Guest, monkeypatch: pytest.MonkeyPatch, days: int, storage_free: int, kept: list[ImageUpdate]
 ) -> None:
     guest.days, calls = days, []
-    monkeypatch.setattr(saved_tags, "keep_only", lambda _, updates: calls.append(updates))
+    removed = [] if kept else [saved_tags.tag_of(UPDATE)]
+    monkeypatch.setattr(saved_tags, "keep_only", lambda _, updates: calls.append(updates) or removed)
     context = guest.context()
     context.remember(has_docker=True, storage_free=storage_free)
     image_saving.settle(context)
     assert calls == [kept]
+    assert ("saved images of app were removed" in " ".join(context.notes)) == bool(storage_free)
+
+
+@pytest.mark.parametrize(
+    ("free", "removed", "why"),
+    [(200, [], ""), (150, ["large"], ""), (110, ["large", "small"], ""), (50, [], "no_room")],
+)
+def test_a_pull_removes_only_the_saved_images_that_let_it_fit_and_names_them(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch, free: int, removed: list[str], why: str
+) -> None:
+    sizes = {"small:nanny-ops-saved-1": 30, "large:nanny-ops-saved-2": 70, "own:latest": 900}
+    gone: list[str] = []
+
+    def answer(query: Query) -> QueryResult:
+        if "ls" in query.argv:
+            return QueryResult(code=0, output="".join(f"{tag} {size}MB\n" for tag, size in sizes.items()))
+        if "rm" in query.argv:
+            gone.append(query.argv[-1])
+        elif (room := free + sum(sizes[tag] for tag in gone)) < 200:
+            return QueryResult(code=7, output=str(room * 1024))
+        return QueryResult(code=0, output=f"{NEW} {NEW}")
+
+    monkeypatch.setattr(pull, "pull", REAL_PULL)
+    for module in (pull, saved_tags):
+        monkeypatch.setattr(module, "run_queries", lambda _, queries: list(map(answer, queries)))
+    context = guest.context()
+    found = discovery.discover(context.target, [])
+    fetcher = fetch.Fetcher(context, ImagePlan(), found, context.pace.tick() + 60)
+    assert fetcher.new(found.applications.projects[0].services[0], OTHER).why == why
+    assert [tag.partition(":")[0] for tag in gone] == removed
+    assert all(name in note for name, note in zip(removed, context.notes, strict=True))
