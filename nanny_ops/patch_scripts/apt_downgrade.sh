@@ -174,6 +174,7 @@ run_downgrade() {
     cp "$work/errors" "$work/install-errors"
     if complete_downgrade; then is_complete=true; else is_complete=false; fi
     [ "$code" -eq 0 ] || partly="the saved packages are installed, but apt-get failed afterwards$(describe_cause "$work/errors")"
+    write_configuration # the pin file may be new, and its pins would be reported as the administrator's
     report_pending
     if ! $is_complete || [ -n "$stopped" ]; then fail_downgrade; fi
     finish "$work/changed"

@@ -1,8 +1,12 @@
 """The script installs exactly the saved packages that the node has recorded, or nothing."""
 
+from pathlib import Path
+
 import pytest
 
+from nanny_ops.patch_scripts.assembled import FOLDER
 from tests.unit.patch_scripts.dpkg_system import INSTALLED, System, notes
+from tests.unit.patch_scripts.test_apt_plan import on_system
 
 pytestmark = [pytest.mark.safeguard, pytest.mark.process]
 
@@ -155,3 +159,19 @@ def test_only_a_real_downgrade_empties_the_journal_of_dpkg(
     system: System, order: str, dry_run: str, calls: list[str]
 ) -> None:
     assert plan(system, order, f"dry_run={dry_run}; mkdir dpkg/updates; : >dpkg/updates/0001") == [*calls, "app_2.deb"]
+
+
+def test_the_first_downgrade_does_not_report_its_own_pin_as_the_administrators(tmp_path: Path) -> None:
+    text = f"""
+    . "{FOLDER}/apt_downgrade.sh"; . "{FOLDER}/apt_pins.sh"
+    for step in plan_downgrade check_room save_packages report_when_stopped complete_downgrade finish; do
+        eval "$step() {{ :; }}"
+    done
+    report_pending() {{ read_versions; cut -f 1,5 versions; }}
+    dpkg=dpkg preference_parts=$work/etc/apt/preferences.d stopped= fixes=
+    mkdir -p "$preference_parts"; touch planned errors; echo app=2=1= >requested
+    printf 'Package: lib\\nPin: version 2\\nPin-Priority: -1\\n' >"$preference_parts/own"
+    write_configuration; run_downgrade
+    """
+    packages = {"app": "", "lib": ""}
+    assert on_system(tmp_path, packages, packages, text) == ["app\tcandidate", "lib\tpinned"]
