@@ -242,7 +242,7 @@ def _finish(tx: Tx, order: StoredOrder, progress: Progress, outcome: Outcome, te
     status = Status.COMPLETED if outcome in GOOD else Status.FAILED
     if outcome is Outcome.CANCELLED:
         status = Status.CANCELLED
-    reason = ending.summary(progress, text)
+    reason = ending.summary(progress, outcome, text)
     lifecycle.move(tx, order, status, now, outcome=outcome.value, reason=reason, result=msgspec.to_builtins(progress))
     detail = {
         "outcome": outcome.value,

@@ -22,7 +22,7 @@ def sources(updates: Sequence[RecentUpdate]) -> str:
     return join_names(dict.fromkeys(one.source for one in updates))
 
 
-def summary(progress: Progress, result: str) -> str:
+def summary(progress: Progress, outcome: Outcome, result: str) -> str:
     """Return a result with the versions that the target has now."""
     lines = [result]
     if progress.downgraded:
@@ -30,7 +30,7 @@ def summary(progress: Progress, result: str) -> str:
             f"{one.source} to {short(own.old_version)}" for one in progress.downgraded for own in one.packages[:1]
         )
         lines = [f"Downgraded {older}.", result, HELD]
-    elif not progress.has_changed and "Nothing was changed" not in result:  # a node's refusal says so itself
+    elif not progress.has_changed and outcome is not Outcome.REFUSED:  # a refusal says so itself
         lines.append("No package was changed.")
     if progress.cleared:
         lines.append(f"Not the cause, and installed again: {join_names(progress.cleared)}.")

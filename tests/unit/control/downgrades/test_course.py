@@ -8,11 +8,13 @@ from sqlalchemy import update
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.downgrades import course
+from nanny_ops.control.downgrades import course, ending
+from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching.failure import held_suspects
+from nanny_ops.protocol.operation import Outcome
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
 
@@ -267,3 +269,8 @@ def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeyp
     text = " ".join(messages(node, "patch.ended")[0].lines)
     assert node.story().cause in text
     assert "Suspect:" not in text
+
+
+@pytest.mark.parametrize(("outcome", "is_said"), [(Outcome.CANCELLED, True), (Outcome.REFUSED, False)])
+def test_the_outcome_decides_whether_a_summary_says_that_nothing_has_changed(outcome: Outcome, is_said: bool) -> None:
+    assert ("No package was changed." in ending.summary(Progress(), outcome, "It has ended.")) == is_said
