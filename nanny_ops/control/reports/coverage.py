@@ -1,6 +1,6 @@
 """What a report says of the limits of its patches: automatic updates, unchecked software, pins and failing hooks.
 
-None of it needs attention. The summary has the same items as the full report, so each is for all targets that share it.
+None of it is an alarm. The summary has the same items as the full report, so each is for all targets that share it.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

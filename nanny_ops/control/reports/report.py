@@ -379,7 +379,8 @@ def _lead(
     elif end is not None and (until := wording.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
     if not attention:  # only the overview speaks for the whole fleet
-        verdict = f"Nothing needs attention in this run{' so far' if is_running else ''}."
+        nothing = "Nothing else" if parts.already_failed else "Nothing"
+        verdict = f"{nothing} needs attention in this run{' so far' if is_running else ''}."
     elif since := first_of([entry.target.name for entry in parts.entries if entry.is_patched_since], NAMED):
         verdict = f"{counted(len(attention), 'item')} needed attention. A later patch has passed on {since}."
     else:
@@ -387,7 +388,8 @@ def _lead(
     if broken := [entry.target.name for entry in parts.entries if entry.needs_repair]:
         verdict += f" To repair: {first_of(broken, NAMED)}."
     if parts.already_failed:
-        verdict += f" On {first_of(parts.already_failed, NAMED)} a service had failed before the patch."
+        failed = f"On {first_of(parts.already_failed, NAMED)} a service had failed before the patch."
+        verdict = f"{verdict} {failed}" if attention else f"{failed} {verdict}"
     note = subject.run.reason if subject.run and subject.run.state in {"open", "closed"} and not children else ""
     remains = "Work remains." if subject.parent is not None and subject.parent.status in OPEN else ""
     return f"{period}. {verdict} {remains} {note}"

@@ -47,8 +47,8 @@ def test_a_schedule_names_automatic_updates_once_and_the_rest_each_time(database
     first = fleet.night()
     assert "Automatic updates on a, b" in first
     assert first.count(AUTOMATIC.text) == 1
-    assert "Nothing needs attention" in first
-    assert "On a, b a service had failed before the patch." in fleet.last_report().lead
+    assert "Nothing needs attention" not in first
+    assert "On a, b a service had failed before the patch. Nothing else needs attention" in fleet.last_report().lead
     assert FAILED.text in first
     second = fleet.night()
     assert "Automatic updates" not in second
