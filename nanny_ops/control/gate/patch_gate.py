@@ -12,7 +12,7 @@ from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.rules import Answer, Objection, Obstacle, Way
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import condition, failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.protocol.rollout import SERVICE_TAGS, RolloutRequest, RolloutTerms
 
@@ -52,6 +52,11 @@ class PatchGate:
 
     def refusal(self, machine: Candidate, ordered_at: datetime | None = None) -> str:
         """Return why a target is left out after an earlier failure; empty if it is not."""
+        # The overview asks for every target, and a search for partners reads the whole cluster.
+        if not self._troubled:
+            return ""
+        if not machine.tags and machine.place not in self._troubled:  # only tags make partners
+            return ""
         return next(self._reasons(self._failures(machine, ordered_at), {Answer.LEAVE_OUT}), "")
 
     def doubt(self, machine: Candidate) -> str:
@@ -88,6 +93,10 @@ class PatchGate:
 
     def _failures(self, machine: Candidate, ordered_at: datetime | None) -> Iterator[Objection]:
         return earlier_failures.objections(self.fleet, self._histories, machine, ordered_at)
+
+    @cached_property
+    def _troubled(self) -> set[Place]:
+        return {place for place, own in self._histories.items() if condition.of(own).needs_attention}
 
     @cached_property
     def _histories(self) -> dict[Place, FailureHistory]:

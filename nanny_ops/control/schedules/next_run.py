@@ -9,7 +9,6 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import left_alone
 from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
-from nanny_ops.control.patching.failure import condition
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import work
 from nanny_ops.control.schedules.store import schedule_store
@@ -48,7 +47,6 @@ def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[Plan
 
 def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
     found = defaultdict[str, list[PlannedRun]](list)
-    troubled = {place for place, own in condition.of_team(tx, team_id).items() if own.needs_attention}
     for schedule in schedule_store.filter_by(tx, team_id=team_id):
         request, policy = schedule.definition, schedule.definition.policy
         if policy.mode != "apply" or schedule.next_at is None:
@@ -60,7 +58,5 @@ def _find(tx: Tx, team_id: str, now: datetime) -> dict[str, list[PlannedRun]]:
         for target in schedule_forecast.in_use(schedule_forecast.targets(tx, team_id, request), request):
             machine = target.guest or target.agent
             if machine and not left_alone.exclusion_of(target.guest, now):
-                # The overview waits for this, so the gate is spared the sound targets that can have no partner.
-                is_refused = troubled and (target.tags or target.place in troubled) and gate.refusal(target)
-                found[machine.id].append(run._replace(awaits_repair=True) if is_refused else run)
+                found[machine.id].append(run._replace(awaits_repair=True) if gate.refusal(target) else run)
     return {key: sorted(runs) for key, runs in found.items()}
