@@ -28,8 +28,8 @@ from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, served_storages, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import downgrade_offer, pinning, undone_patch
-from nanny_ops.control.patching.store import patch_store, prune_store
+from nanny_ops.control.patching.failure import downgrade_offer, undone_patch
+from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
@@ -103,7 +103,7 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
         row = snapshot_store.named(tx, scope, order.vmid or 0, "snapshot", order.request_as(RollbackSpec).snapshot)
         if (kept := patch_status_store.find(tx, scope, target)) is not None:
             body = {**kept.body, fleet_installed.KEY: None}
-            body.pop(pinning.KEY, None)
+            body.pop(pin_store.KEY, None)
             body |= status_update.STARTED_ANEW if order.outcome in DONE else {"services": []}
             if row is not None and _undoes_upgrade(tx, row):
                 body |= {"system": None, fleet_readiness.KEY: None}

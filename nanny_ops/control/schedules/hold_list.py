@@ -33,8 +33,9 @@ def page(
     """Return a page and the total: first the ``suspects``, then the holds of users, newest first."""
     first = [_of_suspect(item) for item in held_suspects.of_teams(tx, teams)] if suspects else []
     first = [item for item in first if item.id.startswith((prefix.lower(), f"exception-{prefix.lower()}"))]
-    hint = unheld_pins.describe(unheld_pins.of_teams(tx, teams)) if first else ""
-    shown = [replace(item, hint=hint) for item in first[offset : offset + limit]]
+    shown = first[offset : offset + limit]
+    if shown and offset == 0:
+        shown[0] = replace(shown[0], hint=unheld_pins.describe(unheld_pins.of_teams(tx, teams)))
     rows, total = hold_store.page(
         tx, teams, limit - len(shown), max(0, offset - len(first)), None if ended else now, prefix
     )

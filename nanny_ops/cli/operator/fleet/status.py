@@ -71,7 +71,8 @@ def _summary(found: FleetOverview) -> dict[str, str]:
         "handled": "; ".join(item.title for item in found.handled),
         "new errors": "\n".join(found.weak_symptoms),
         "held back": _with_targets(held),
-        "pinned": f"{_with_targets(found.pinned)}\n{found.unheld_pins}".strip(),
+        "pinned": _with_targets(found.pinned),
+        "leftover pins": found.unheld_pins,
         "last 12 weeks": found.history,
     }
 

@@ -17,7 +17,6 @@ from nanny_ops.protocol.package_name import is_for_package_manager
 from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
-KEY = pin_store.KEY
 ONLY_OURS = "The hold binds only nanny-ops, not the system's own updates."
 
 
@@ -73,8 +72,8 @@ def remember(tx: Tx, place: Place, spec: PatchSpec, report: PatchReport | None) 
     elif pins.seen == before.seen:
         return
     if pins != before:
-        patch_status_store.put(tx, replace(status, body={**status.body, KEY: msgspec.to_builtins(pins)}))
+        patch_status_store.put(tx, replace(status, body={**status.body, pin_store.KEY: msgspec.to_builtins(pins)}))
 
 
 def _of(status: Upkeep | None) -> Pins:
-    return msgspec.convert((status and status.body.get(KEY)) or {}, Pins)
+    return msgspec.convert((status and status.body.get(pin_store.KEY)) or {}, Pins)

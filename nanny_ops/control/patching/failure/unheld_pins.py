@@ -40,7 +40,7 @@ def describe(found: Sequence[UnheldPins]) -> str:
     names = join_names([one.target.name for one in found])
     where = f" on {found[0].target.name}" if len(found) > 1 else ""
     return (
-        f"Still pinned on {names} until the next patch, and so skipped by apt: {packages}. "
+        f"Still pinned on {names} by nanny-ops until the next patch, and so skipped by apt: {packages}. "
         f"To end that{where} now, run '{found[0].command}'."
     )
 

@@ -161,6 +161,7 @@ def test_a_released_version_is_named_as_pinned_until_the_advised_patch(sim: Pack
     said("hold remove libweb-common")
     for view in views:
         assert re.search(r"Still pinned on shop .*: libweb, libweb-common\. To end", said(view))
+    assert "pinned libms (shop) leftover pins Still pinned on shop by nanny-ops" in said("status")
     assert "Held back: cart 2 by nanny-ops." in said("updates")
     sim.guests["shop"].broken_by.clear()
     (command,) = re.findall("now, run 'nanny-ops (.*?)'", said("hold list"))

@@ -6,10 +6,13 @@ import pytest
 
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.patching import hold_admin
 from nanny_ops.control.patching.failure import pinning, unheld_pins
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.protocol.package_exception import ExceptionRequest
 from tests.fakes.packaged_fleet import PackagedFleet
 from tests.fakes.simulated_fleet import PERSON, TEAM
 
@@ -21,6 +24,11 @@ def sim(database: Database, now: datetime) -> PackagedFleet:
     made.publish("cart", breaks=("shop", "wiki"))
     made.schedule(searches=True)
     return made
+
+
+def unheld(sim: PackagedFleet) -> dict[str, list[str]]:
+    found = sim.database.read_now(lambda tx: unheld_pins.of_teams(tx, [TEAM]))
+    return {one.target.name: one.packages for one in found}
 
 
 def binds(sim: PackagedFleet) -> str:
@@ -36,6 +44,7 @@ def test_only_the_guilty_version_stays_pinned_and_only_until_its_release(sim: Pa
     assert {(one.mode, one.pins is None) for one in records} == {("apply", False), ("dry-run", True)}
 
     sim.call(hold_list.release, sim.suspects()["cart"].id)
+    assert unheld(sim) == {"shop": ["cart"], "wiki": ["cart"]}
     sim.order("wiki")
     assert KIND.to_record(sim.jobs[-1].order).pins == []
 
@@ -60,16 +69,20 @@ def test_a_pin_that_was_ordered_but_not_seen_is_not_claimed(sim: PackagedFleet, 
 def test_pins_are_worth_one_patch(
     wanted: list[str] | None, seen: list[str], ordered: list[str] | None, is_due: bool
 ) -> None:
-    status = Upkeep("c", "lxc:100", TEAM, body={pinning.KEY: {"seen": seen, "ordered": ordered}})
+    status = Upkeep("c", "lxc:100", TEAM, body={pin_store.KEY: {"seen": seen, "ordered": ordered}})
     assert pinning.are_due(status, PatchSpec(mode="apply", pins=wanted)) == is_due
 
 
 def test_the_innocent_updates_of_a_lone_patch_are_named_until_the_next(sim: PackagedFleet) -> None:
-    def unheld() -> dict[str, list[str]]:
-        found = sim.database.read_now(lambda tx: unheld_pins.of_teams(tx, [TEAM]))
-        return {one.target.name: one.packages for one in found}
+    sim.order("shop")
+    assert (list(sim.suspects()), unheld(sim)) == (["cart"], {"shop": ["libssl"]})
+    sim.order("shop")
+    assert (sim.guests["shop"].pins, unheld(sim)) == (["cart=2"], {})
 
+
+def test_the_advised_patch_ends_a_pin_under_a_users_hold_too(sim: PackagedFleet) -> None:
     sim.order("shop")
-    assert (list(sim.suspects()), unheld()) == (["cart"], {"shop": ["libssl"]})
+    sim.call(hold_admin.add, ExceptionRequest(package="lib*", reason="Not yet."))
+    assert unheld(sim) == {"shop": ["libssl"]}
     sim.order("shop")
-    assert (sim.guests["shop"].pins, unheld()) == (["cart=2"], {})
+    assert (sim.guests["shop"].pins, unheld(sim)) == (["cart=2"], {})
