@@ -1,5 +1,7 @@
 """Rounds of questions, asked by a real shell on this host."""
 
+from pathlib import Path
+
 import pytest
 
 from nanny_ops.machine.procedure import target_query
@@ -76,8 +78,11 @@ def test_a_round_that_is_too_long_is_asked_in_several() -> None:
     assert max(sizes) < 64_000 / 3
 
 
-def test_a_child_that_ignores_sigterm_ends_with_its_hanging_query() -> None:
-    deaf = "(trap '' TERM; sleep 3; echo survived) & wait"
-    (found,) = ask(Query(argv=["sh", "-c", deaf], seconds=1))
-    assert found.timed_out
-    assert found.output == ""
+def test_a_child_that_ignores_sigterm_ends_with_its_hanging_query(tmp_path: Path) -> None:
+    with_lock = ["flock", str(tmp_path / "lock")]  # the child holds it for as long as it lives
+    hangs, after = ask(
+        Query(argv=[*with_lock, "sh", "-c", "(trap '' TERM; sleep 90) & wait"], seconds=1),
+        Query(argv=[*with_lock, "true"], seconds=60),
+    )
+    assert hangs.timed_out
+    assert after.code == 0

@@ -1,7 +1,6 @@
 """``uses.sh`` on this machine's own dpkg database, which it only reads."""
 
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -9,14 +8,15 @@ import pytest
 
 from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.target_query import QueryResult
-
-pytestmark = pytest.mark.skipif(shutil.which("dpkg-query") is None, reason="It needs the database of dpkg.")
+from tests.support.processes import TIME_LIMIT
+from tests.support.programs import need_program
 
 
 def ask(packages: list[str], programs: Path) -> QueryResult:
+    need_program("dpkg-query")
     environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
     argv = uses.query(packages, "job=/usr/bin/dpkg").argv
-    done = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=60, check=False)
+    done = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=TIME_LIMIT, check=False)
     return QueryResult(code=done.returncode, output=done.stdout)
 
 

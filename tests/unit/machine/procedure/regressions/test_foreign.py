@@ -1,5 +1,6 @@
 """Updates that somebody else has installed."""
 
+import os
 import subprocess
 import time
 from pathlib import Path
@@ -11,6 +12,7 @@ from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure.regressions import changes
 from nanny_ops.machine.procedure.target_query import QueryResult
 from nanny_ops.protocol.regression import APT, ENDED, UNATTENDED
+from tests.support.processes import TIME_LIMIT
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
 
 
@@ -141,7 +143,7 @@ def test_the_order_of_versions(pair: str) -> None:
 
 def test_the_script_reads_the_history_of_apt(tmp_path: Path) -> None:
     now = int(time.time())
-    at = time.strftime("%F  %T", time.localtime(now))
+    at = time.strftime("%F  %T", time.gmtime(now))
     upgrade = "Upgrade: app:amd64 (1:1-1, 1:1-2), tool:amd64 (1, 2)"
     callers = [
         "/usr/bin/unattended-upgrade",
@@ -151,7 +153,8 @@ def test_the_script_reads_the_history_of_apt(tmp_path: Path) -> None:
     entries = [f"Start-Date: {at}\nCommandline: {caller}\n{upgrade}\nEnd-Date: {at}\n" for caller in callers]
     (tmp_path / "history.log").write_text("\n".join([entries[0].replace(at, "2001-01-01  00:00:00"), *entries]))
     argv = [word.replace("/var/log/apt", str(tmp_path)) for word in changes.query(now).argv]
-    output = subprocess.run(argv, capture_output=True, text=True, check=True, timeout=60).stdout
+    env = os.environ | {"TZ": "UTC"}  # a local time is ambiguous when summer time ends
+    output = subprocess.run(argv, env=env, capture_output=True, text=True, check=True, timeout=TIME_LIMIT).stdout
     upgrades = {"app": ("1:1-1", "1:1-2"), "tool": ("1", "2")}
     expected = [
         changes.Run(now, now, *who, upgrades) for who in ((UNATTENDED, ""), (APT, "backup"), (changes.OURS, ""))
