@@ -31,7 +31,7 @@ from nanny_ops.protocol import updater
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState
 from nanny_ops.protocol.text import printed_command
-from tests.support.typed_command import typed
+from tests.support.typed_command import said, typed
 from tests.unit.control import batch_site
 from tests.unit.control.downgrades import site
 from tests.unit.control.downgrades.site import Node
@@ -158,7 +158,7 @@ def excluded(admin: Admin) -> None:
     likely(admin)
     terminal = SimpleNamespace(stdin=SimpleNamespace(isatty=lambda: True))
     admin.monkeypatch.setattr(exclusion_prompt, "sys", terminal)  # only there does a patch ask about an exclusion
-    typed("guest exclude web1 --reason broken")
+    said("guest exclude web1 --reason broken")
     assert "although an admin has excluded it" in admin.read(STORY)
 
 
@@ -261,7 +261,7 @@ def not_helped(admin: Admin) -> None:
 
 def excluded_since(admin: Admin) -> None:
     not_helped(admin)
-    typed("guest exclude web1 --reason broken")
+    said("guest exclude web1 --reason broken")
 
 
 def unseen(admin: Admin) -> None:
@@ -445,7 +445,7 @@ def test_one_release_frees_a_suspect_that_was_downgraded(admin: Admin) -> None:
     node.breaks_at_night = True
     node.monday("nginx")
     node.downgrade("nginx")
-    assert "still held" not in typed("hold remove nginx").output
+    assert "still held" not in said("hold remove nginx")
     node.breaks_at_night, node.guilty = False, ""
     node.patch()
     assert admin.old == ""
@@ -484,6 +484,6 @@ def test_the_old_version_is_also_known_without_its_epoch_or_revision(admin: Admi
 
 def test_a_dry_run_says_when_the_symptom_has_ended(admin: Admin) -> None:
     likely(admin)
-    assert "has ended" not in typed("patch web1 --dry-run").output
+    assert "has ended" not in said("patch web1 --dry-run")
     typed("patch downgrade web1 nginx --yes")
     assert "The symptom of its regression has ended." in typed("patch web1 --dry-run").output
