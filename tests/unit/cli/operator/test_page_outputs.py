@@ -86,7 +86,14 @@ def test_a_page_shows_the_output_of_its_commands(page: str, noun: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("page", "name"), [("release-upgrades.md", "release-upgrade-show"), ("investigations.md", "ask-updates")]
+    ("page", "name"),
+    [
+        ("release-upgrades.md", "release-upgrade-show"),
+        ("investigations.md", "ask-updates"),
+        ("after-a-failure.md", "report"),
+        ("after-a-failure.md", "hold-list"),
+        ("notifications.md", "report"),
+    ],
 )
 def test_a_page_shows_an_excerpt_of_the_demo(page: str, name: str) -> None:
     line, _, output = (ROOT / f"tests/golden/cli/{name}.txt").read_text().partition("\n")

@@ -1,11 +1,8 @@
-"""The outputs on the pages for the morning are those of their commands, with a simulated node or from the demo."""
+"""The outputs on the page for the morning are those of their commands, with a simulated node."""
 
 import re
 
-import pytest
-
 from tests.support import transcripts
-from tests.support.tree import ROOT
 from tests.support.typed_command import typed
 from tests.unit.control.downgrades.test_printed_commands import Admin, admin
 
@@ -35,9 +32,3 @@ def test_the_shown_search_finds_an_update_by_its_probe(admin: Admin) -> None:
     admin.node.monday("openssl")
     compare(admin, "patch downgrade web1 --search --probe http://localhost/cart")
     assert admin.old == "openssl"
-
-
-@pytest.mark.parametrize(("page", "name"), [(PAGE, "report"), (PAGE, "hold-list"), ("notifications.md", "report")])
-def test_the_shown_output_is_that_of_the_demo(page: str, name: str) -> None:
-    line, _, output = (ROOT / f"tests/golden/cli/{name}.txt").read_text().partition("\n")
-    transcripts.check(page, line.removeprefix("$ "), output.partition("--- stderr")[0])

@@ -6,14 +6,12 @@ from typing import Any
 import pytest
 
 from nanny_ops.control.patching import carried_baseline
-from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
-from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.patch_report import Watch
-from nanny_ops.protocol.report import WorkReport
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_fleet import PERSON, SimulatedFleet
 from tests.unit.control.rollouts.site import BROKEN, CANARY, GUESTS, HEALTHY, WATCHED, codes, watch_all
+from tests.unit.control.rollouts.test_careful import report_of
 from tests.unit.control.rollouts.test_room import FROM_SIX, configure
 
 TERMS: dict[str, Any] = {"policy": WATCHED, "halt_on": "verdict", "recheck_minutes": 15}
@@ -23,12 +21,6 @@ pytestmark = pytest.mark.usefixtures("watched")
 @pytest.fixture
 def watched(sim: SimulatedFleet) -> None:
     watch_all(sim)
-
-
-def report_of(sim: SimulatedFleet, key: str) -> WorkReport:
-    return sim.database.read_now(
-        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
-    )
 
 
 def with_fact(sim: SimulatedFleet, key: str, fact: str) -> set[str]:
@@ -162,9 +154,7 @@ def test_the_report_says_which_guest_was_not_checked_again(sim: SimulatedFleet) 
     sim.run(600)
     sim.report("db", lock="backup")
     sim.run()
-    report = sim.database.read_now(
-        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
-    )
+    report = report_of(sim, key)
     assert [target.name for target in report.targets if "rechecked" not in target.facts] == ["db"]
     assert "Its services were not checked again before this report." in next(
         t.notes for t in report.targets if t.name == "db"
@@ -176,9 +166,7 @@ def test_the_report_does_not_miss_the_recheck_of_a_guest_that_was_just_checked(s
     sim.machines["db"].seconds = 10
     key = sim.start(rings=[{"concurrency": 1}], **TERMS)
     sim.run()
-    report = sim.database.read_now(
-        lambda tx: report_service.build(tx, report_subject.get(tx, PERSON, key, sim.now), Settings(), sim.now)
-    )
+    report = report_of(sim, key)
     patched = [target for target in report.targets if target.result == "patched"]
     assert {"rechecked" in target.facts for target in patched} == {True, False}
     assert [target.name for target in patched if "not_rechecked" in target.facts] == []
