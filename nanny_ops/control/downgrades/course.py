@@ -14,7 +14,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import ending, steps, symptoms
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, Step
-from nanny_ops.control.orders import lifecycle, order_service, parent
+from nanny_ops.control.orders import lifecycle, order_kind, order_service, parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
@@ -29,6 +29,8 @@ from nanny_ops.protocol.verdict import DOWN
 
 #: For how long a search waits for a client or a job to use a downgraded version, and how often it looks.
 PATIENCE, CHECK_INTERVAL = timedelta(minutes=20), timedelta(minutes=2)
+#: How often a step that has not begun is looked at; only its end wakes the downgrade.
+START_INTERVAL = timedelta(seconds=10)
 #: The outcomes with which the node declines one update, as when another package depends on it.
 _DECLINED = (Outcome.REFUSED, Outcome.SCRIPT_FAILED, Outcome.NOTHING_TO_DO)
 
@@ -38,7 +40,7 @@ def advance(tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
     spec, progress = order.request_as(DowngradeSpec), order.result_as(Progress)
     last = order_store.find(tx, progress.orders[-1]) if progress.step else None
     if last is not None and last.status in OPEN:
-        return None
+        return _await_step(tx, order, progress, last, now)
     if order.status == Status.PENDING:
         order = lifecycle.move(tx, order, Status.RUNNING, now, started_at=now)
     if (agent := agent_store.get(tx, spec.agent_id, [order.team_id])) is None:
@@ -52,6 +54,15 @@ def advance(tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         _finish(tx, order, progress, outcome, f"The next step was refused: {error.message}", now)
         return None
     return course.due_at
+
+
+def _await_step(tx: Tx, order: StoredOrder, progress: Progress, step: StoredOrder, now: datetime) -> datetime | None:
+    """Show why a step is held back, and its activity again once it has begun."""
+    cause = order_kind.waiting_for(step)
+    reason = order_kind.WAITS + cause if cause and step.asked_at is not None else progress.activity
+    if reason != order.reason and not progress.is_cancelled:
+        lifecycle.change(tx, order, reason=reason, updated_at=now)
+    return now + START_INTERVAL if cause else None
 
 
 class _Course:
@@ -213,7 +224,8 @@ class _Course:
         child = replace(draft, parent_id=self._order.id)
         placed = order_service.place_step(self._tx, child, f"{len(self._progress.orders)}/{step}", self._now)
         self._progress.orders.append(placed.id)
-        self._progress.step = step
+        self._progress.step, self._progress.activity = step, reason
+        self.due_at = self._now + START_INTERVAL
         self._save(reason)
 
     def _save(self, reason: str) -> None:

@@ -30,6 +30,8 @@ class Progress:
     #: The orders so far, and what the last of them does; empty between two.
     orders: list[str] = field(default_factory=list)
     step: Step = ""
+    #: The sentence that says what this step does.
+    activity: str = ""
     #: The sources that are still to be downgraded or tried, the likeliest first.
     waiting: list[str] = field(default_factory=list)
     #: The downgraded updates: those that no check has judged yet, and those whose downgrade has ended a symptom.

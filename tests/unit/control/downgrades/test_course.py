@@ -12,6 +12,7 @@ from nanny_ops.control.downgrades import course, ending
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.notifications import event_text
 from nanny_ops.control.patching.failure import held_suspects
 from nanny_ops.protocol.operation import Outcome
@@ -243,6 +244,21 @@ def test_a_downgrade_waits_at_the_gate_while_a_partner_is_patched(node: Node) ->
     node.place("nginx")
     (record,) = [one for one in node.advance() if one["downgrade"]]
     assert "service-shop" in node.begin(record).text
+
+
+def test_a_downgrade_says_that_it_waits_for_a_maintenance(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+    node.patch()
+    agent = node.write(lambda tx: agent_store.find(tx, "a1"))
+    states = {agent.cluster_pk or agent.id: "running"}
+    monkeypatch.setattr(gate_store, "maintenance_states", lambda *_: states)
+    path = node.place("nginx").headers["Location"]
+    (record,) = node.advance()
+    for reason in ("It waits: A node of its cluster is in maintenance.", "Downgrading nginx"):
+        node.begin(record)
+        node.now += course.START_INTERVAL
+        node.advance()
+        assert node.http.get(path).json()["reason"].startswith(reason)
+        states.clear()
 
 
 def test_without_a_likely_update_mail_and_list_offer_only_the_search(node: Node) -> None:

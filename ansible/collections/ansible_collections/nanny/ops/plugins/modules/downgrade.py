@@ -169,7 +169,8 @@ def _downgrade(module, plane, body, result):
             if update["source"] in sources and update["security"]:
                 module.warn("The downgrade of %s removes a security fix." % update["source"])
     if not has_ended(order):
-        module.fail_json(msg="After %d s the order %s still runs, and it continues." % (timeout, order["id"]), **result)
+        message = "After %d s the order %s still runs, and it continues. %s" % (timeout, order["id"], order["reason"])
+        module.fail_json(msg=message.strip(), **result)
     if order["outcome"] not in GOOD:
         module.fail_json(msg=order["reason"], **result)
     return {**result, "msg": order["reason"], "diff": _diff(order["downgraded"])}
