@@ -278,6 +278,8 @@ releases:
   0.8.0:
     changes:
       bugfixes:
+      - downgrade - ``NAME=VERSION`` with the version to go back to is refused; it
+        had succeeded without a change.
       - patch - a node of Proxmox VE is not rebooted if that would take data of Ceph
         offline, or have HA fence other nodes.
       minor_changes:
@@ -293,5 +295,6 @@ releases:
         inventory or in ``dist``.
       release_summary: The collection of nanny-ops 0.8.0.
     fragments:
+    - downgrade-old-version.yml
     - site-and-night.yml
     release_date: '2027-01-03'
