@@ -10,6 +10,7 @@ import msgspec
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.fleet_events import OWN_PROBLEM
+from nanny_ops.control.fleet import selection
 from nanny_ops.control.guests import notice
 from nanny_ops.control.investigations.kind import diagnosis_of
 from nanny_ops.control.notifications import rule, step_event
@@ -20,6 +21,7 @@ from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, held_versions, patch_story
+from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.observation import news
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
@@ -337,9 +339,26 @@ def _security(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text
         if "id" in item:  # an event of 0.7.0 or earlier has only names
             groups.setdefault(runs[item["id"]][0] if item["id"] in runs else None, []).append(item["name"])
     lines += [_next_run(run, join_names(names) if len(names) < total else "", zone) for run, names in groups.items()]
+    lines += _held_fixes(tx, team_id, detail)
     return Text(
         f"Security updates are pending on {guests_and_hosts(total, detail['hosts'])}", lines, "/console/updates"
     )
+
+
+def _held_fixes(tx: Tx, team_id: str, detail: Mapping[str, Any]) -> list[str]:
+    """Return lines on the announced fixes that the next run leaves out, as after a rollback or a downgrade."""
+    suspects = Suspects.of_team(tx, team_id)
+    if not suspects.versions:
+        return []
+    names = {item.get("id"): item["name"] for item in detail["targets"]}
+    groups: dict[str, list[str]] = {}
+    for target in selection.all_candidates(tx, team_id):
+        machine = target.guest or target.agent
+        if machine is None or machine.id not in names:
+            continue
+        if held := [version for version in suspects.packages(target.place) if version in suspects.fixes]:
+            groups.setdefault(held_versions.describe(held), []).append(names[machine.id])
+    return [f"Held back on {join_names(some)}, also in the next run: {fixes}" for fixes, some in groups.items()]
 
 
 def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) -> str:

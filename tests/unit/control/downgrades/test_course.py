@@ -14,6 +14,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.notifications import event_text
+from nanny_ops.control.patching import announcement
 from nanny_ops.control.patching.failure import held_suspects
 from nanny_ops.protocol.operation import Outcome
 from tests.unit.control.downgrades import site
@@ -62,6 +63,15 @@ def test_a_downgraded_source_is_held_until_a_newer_version_comes(node: Node) -> 
     node.patch()
     assert (node.has["openssl"], holds(node)) == (3, {})
     assert (node.plan("openssl=2")["chosen"], node.plan("openssl=3")["chosen"]) == ([], ["openssl"])
+
+
+def test_the_announcement_of_a_downgraded_fix_says_that_it_is_held(node: Node) -> None:
+    node.monday()
+    node.downgrade("libssl3")
+    node.check()
+    node.write(lambda tx: announcement.announce(tx, DEFAULT, node.now))
+    (mail,) = messages(node, "security.waiting")
+    assert mail.lines[-1] == "Held back on web1, also in the next run: libssl3 2, openssl 2"
 
 
 def test_a_refused_downgrade_is_no_failed_patch_in_the_history(node: Node) -> None:

@@ -94,6 +94,17 @@ def test_a_warning_names_only_what_an_imminent_run_leaves(
     assert warned_of(site, fleet) == warnings
 
 
+@pytest.mark.parametrize("has_newer_version", [False, True])
+def test_a_warning_promises_no_run_for_a_held_fix(site: Site, fleet: PackagedFleet, has_newer_version: bool) -> None:
+    break_shop(fleet)
+    if has_newer_version:
+        fleet.publish("libssl3")
+    fleet.check()
+    assert warned_of(site, fleet) == [["shop", "lab"]]
+    (mail,) = sent(site, fleet, "security.waiting")
+    assert ("Held back on shop" in mail["body"]) is not has_newer_version, mail["body"]
+
+
 def test_a_run_next_week_spares_no_warning(site: Site, fleet: PackagedFleet) -> None:
     fleet.run(6 * HOUR)
     fleet.schedule()
