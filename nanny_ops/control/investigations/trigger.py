@@ -21,6 +21,7 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.rollouts.store import rollout_store
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import NannyError
 from nanny_ops.protocol.agents.feature import INVESTIGATION
@@ -70,12 +71,23 @@ def after_patches(tx: Tx, now: datetime) -> Iterator[Trigger]:
     for patch in investigation_store.degraded_since(tx, now - PATCH_PERIOD):
         if patch.outcome == Outcome.ROLLBACK_FAILED and patch_verdict.end_of(tx, patch) is not StepEnd.LOSS_STAYS:
             continue
+        if _is_left_to_rollback(tx, patch):
+            continue
         verdict, agent = patch_verdict.of(patch), agent_store.find(tx, patch.agent_id)
         done = investigation_store.targets_since(tx, patch.team_id, FAILED_PATCH, (patch.finished_at or EPOCH) - TICK)
         if verdict.breakage and agent and INVESTIGATION in agent.features and (agent.id, patch.target) not in done:
             issue = f"After {patch.id}: {' '.join(verdict.headlines())}"
             request = replace(request_for(agent.id, patch.target, issue), priority="high")
             yield Trigger(FAILED_PATCH, patch.team_id, patch.id, request)
+
+
+def _is_left_to_rollback(tx: Tx, patch: StoredOrder) -> bool:
+    """Return whether a rollout rolls the guest back after this order, or has yet to decide that."""
+    target = rollout_store.target_of_order(tx, patch.parent_id, patch.target, patch.id) if patch.parent_id else None
+    if target is None:
+        return False
+    is_undecided = target.state == "running" and target.order_id == patch.id
+    return is_undecided or target.orders.leads_to_rollback(patch.id)
 
 
 def scheduled(tx: Tx, settings: Settings, now: datetime) -> Iterator[Trigger]:

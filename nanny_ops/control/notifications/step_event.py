@@ -85,8 +85,7 @@ def has_next_attempt(tx: Tx, order: StoredOrder) -> bool:
 def leads_to_rollback(tx: Tx, order: StoredOrder) -> bool:
     """Return whether an order has found its guest broken, and its rollout rolls the guest back for that."""
     target = _target(tx, order)
-    orders = target.orders.round_of(order.id) if target else None
-    return orders is not None and orders.failed_check == order.id and orders.rollback != order.id
+    return target is not None and target.orders.leads_to_rollback(order.id)
 
 
 def is_undecided(tx: Tx, order: StoredOrder) -> bool:

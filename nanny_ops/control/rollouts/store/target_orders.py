@@ -63,6 +63,11 @@ class TargetOrders:
         """Return the orders of the round to which an order belongs."""
         return next((ended for ended in self.rounds if order_id in ended.ids()), self)
 
+    def leads_to_rollback(self, order_id: str) -> bool:
+        """Return whether an order has found the guest broken, and another order rolls the guest back for that."""
+        own = self.round_of(order_id)
+        return own.failed_check == order_id and own.rollback != order_id
+
     def of_step(self, step: TargetStep) -> str:
         """Return the last order of a step."""
         return {"patch": self.patch, "reboot": self.reboot, "probe": self.probe}[step]

@@ -15,7 +15,7 @@ from nanny_ops.control.investigations import trigger
 from nanny_ops.control.notifications import step_event
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, rollback
-from nanny_ops.protocol.agents.feature import INVESTIGATION
+from nanny_ops.protocol.agents.feature import ANNOUNCED, INVESTIGATION
 from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.patch import ResultMetadata
@@ -265,6 +265,26 @@ def test_a_broken_guest_is_not_investigated_after_a_failed_rollback(
     night(fleet)
     fleet.database.write_now(lambda tx: agent_store.change(tx, fleet.machines["shop"].node, features=[INVESTIGATION]))
     assert len(fleet.database.read_now(lambda tx: list(trigger.after_patches(tx, evening)))) == investigations
+
+
+@pytest.mark.parametrize("has_snapshots", [True, False])
+def test_a_guest_that_breaks_at_its_reboot_is_investigated_only_without_a_rollback(
+    make: Make, has_snapshots: bool
+) -> None:
+    due: list[trigger.Trigger] = []
+
+    class Investigated(BreaksAtBoot):
+        def control(self, tx: Tx) -> datetime:
+            due.extend(trigger.after_patches(tx, self.now))  # the rollout has yet to see the last result
+            following = super().control(tx)
+            due.extend(trigger.after_patches(tx, self.now))
+            return following
+
+    fleet = make(guilty="", kind=Investigated, has_snapshots=has_snapshots)
+    features = [*ANNOUNCED, INVESTIGATION]
+    fleet.database.write_now(lambda tx: agent_store.change(tx, fleet.machines["shop"].node, features=features))
+    night(fleet)
+    assert (bool(fleet.begun("rollback")), bool(due)) == (has_snapshots, not has_snapshots)
 
 
 def test_a_canary_whose_installation_was_repaired_keeps_no_guest_from_its_updates(make: Make) -> None:
