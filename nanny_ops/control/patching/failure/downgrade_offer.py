@@ -175,7 +175,7 @@ def _without_likely(
     if not tried:
         return Offer()
     line = target.command("--search")
-    search = Offer(f"To find the update and take it back with all data kept, run '{line}'.", line)
+    search = Offer(f"To look for a faulty update and take it back with all data kept, run '{line}'.", line)
     return _joined(search, Offer(downgrade_search.omission(left_out)), *by_name)
 
 

@@ -123,7 +123,7 @@ def _outlook(own: FailureHistory, known: KnownRegression) -> Iterator[str]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        proof = "" if known.blame.is_foreign else ", and for good if its downgrade ends the fault"
+        proof = "" if known.blame.is_foreign else ", unless a downgrade proves it faulty"
         yield f"Other guests and hosts skip {versions} for one run only{proof}."
     if not known.is_regression:
         yield "This symptom holds no update back."
