@@ -101,9 +101,11 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         )
 
     def to_detail(self, tx: Tx, order: StoredOrder, now: datetime) -> Maintenance:
-        """Return a maintenance with its guests where they were last seen."""
+        """Return a maintenance; after a halt, which an admin mends by hand, with the guests' later moves."""
         del now
         found = self.to_response(order)
+        if found.state != "halted":
+            return found
         return replace(found, nodes=last_seen.with_moves(tx, found.nodes))
 
 

@@ -147,6 +147,8 @@ def test_a_halt_names_the_newest_place_of_a_guest_that_was_moved_by_hand(site: S
     site.silent.add("pve1")
     site.run(60)
     site.report(site.by_vmid[100].name, node="pve3", moved_at=site.now, told_at=site.now - timedelta(seconds=age))
+    running = site.database.read_now(lambda tx: KIND.to_detail(tx, order_store.find(tx, site.key), site.now))
+    assert [guest.location for guest in running.nodes[0].guests] == ["pve2"]
     key = site.after(400).id
     shown = site.database.read_now(lambda tx: KIND.to_detail(tx, order_store.find(tx, key), site.now))
     for told in (admin.mails()[-1], admin.status(), drain_changes.left(shown.nodes)):
