@@ -208,7 +208,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         found = replace(to_response(order, patch_store.changes_of(tx, order.id)), report=report)
         found = replace(found, condition=left_broken.condition_of(tx, order))
         verdict = patch_verdict.of(order)
-        advice = [*next_steps.advice(tx, order, verdict), *next_steps.sequel(tx, order, verdict)]
+        advice = [*next_steps.advice(tx, order, verdict), *patch_story.sequel(tx, order, verdict)]
         advice += patch_story.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
         if _has_guessed_wrong(order, report):

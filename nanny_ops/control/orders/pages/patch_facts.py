@@ -112,7 +112,7 @@ def _last_change_after(tx: Tx, order: StoredOrder) -> StoredOrder | None:
 
 
 def _next(tx: Tx, order: StoredOrder, verdict: TargetVerdict, told: Story, *, has_button: bool) -> Fact:
-    if sequel := next_steps.sequel(tx, order, verdict):
+    if sequel := patch_story.sequel(tx, order, verdict):
         return Fact("Next", sequel)
     if has_button and not next_steps.goes_on(tx, order):
         return Fact("Next", [])  # the outlook would be the command that does the same as the button

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import failure_history, held_versions
@@ -22,7 +21,7 @@ from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.updater import is_application
-from nanny_ops.protocol.verdict import CERTAINTY, DOWN, TargetVerdict
+from nanny_ops.protocol.verdict import CERTAINTY, TargetVerdict
 
 _FLAGS = {
     "security_only": "--security-only",
@@ -126,20 +125,6 @@ def outlook(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
             has_try = terms.tries_on_guest and (others > 0 or own.search.has_next_try)
             found.append(_of_schedule(own, others, "try" if has_try else "run"))
     return found
-
-
-def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
-    """Return what replaces the remedy of a rolled-back patch once a later patch has followed it."""
-    if verdict.reason(Outcome.ROLLED_BACK) is None or verdict.level in DOWN or patch_upgrade.is_upgrade(patch):
-        return []
-    own = failure_history.of_target(tx, patch)
-    if own.order_id == patch.id or own.placed_at <= patch.created_at:
-        return []
-    lines = ["Nothing to do for this order: a later patch has followed."]
-    tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
-    if held := sorted(tried.intersection(own.suspects)):
-        lines.append(f"Still held back: {held_versions.describe(held)}.")
-    return lines
 
 
 def remainder(tx: Tx, patch: StoredOrder) -> Remainder | None:

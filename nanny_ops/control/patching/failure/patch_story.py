@@ -12,6 +12,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import (
     condition,
     failure_history,
+    held_versions,
     next_steps,
     search_summary,
     story,
@@ -73,6 +74,22 @@ def of_any(tx: Tx, order: StoredOrder | None, verdict: TargetVerdict, target: st
     told = story.of_verdict(order_id, verdict)
     remedy = verdict.remedy(target, order_id, guest=status_update.guest_in_command(tx, order))
     return replace(told, notes=[*told.notes, *verdict.further()], next_step=remedy)
+
+
+def sequel(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:
+    """Return what replaces the remedy of a rolled-back patch once a later patch has followed it."""
+    if verdict.reason(Outcome.ROLLED_BACK) is None or verdict.level in DOWN or patch_upgrade.is_upgrade(patch):
+        return []
+    own = failure_history.of_target(tx, patch)
+    if own.order_id == patch.id or own.placed_at <= patch.created_at:
+        return []
+    lines = ["A later patch has followed, so this order need not be repeated."]
+    if check := tries_story.intake_advice([_report_of(tx, patch)]):  # no later patch brings discarded data back
+        lines.append(check)
+    tried = {(one.name, one.version) for one in failure_history.tried(tx, patch)}
+    if held := sorted(tried.intersection(own.suspects)):
+        lines.append(f"Still held back: {held_versions.describe(held)}.")
+    return lines
 
 
 def downgrade_step(tx: Tx, patch: StoredOrder, verdict: TargetVerdict) -> list[str]:

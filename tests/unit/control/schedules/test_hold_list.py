@@ -30,6 +30,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import forecast as schedule_forecast
 from nanny_ops.control.schedules import schedule_service
 from nanny_ops.errors import NotFound
+from nanny_ops.protocol.patch_report import Intake
 from tests.fakes.packaged_fleet import SERVICE, PackagedFleet
 from tests.fakes.simulated_fleet import TEAM
 from tests.support.operator_client import EMAIL, sign_in_as, submit
@@ -91,16 +92,19 @@ def next_night(sim: PackagedFleet) -> None:
     sim.run(7 * 86_400)
 
 
+@pytest.mark.parametrize("takes_mail", [False, True])
 def test_a_rolled_back_order_asks_for_no_repair_after_the_rest_is_installed(
-    sim: PackagedFleet, fleet: TestClient, console: TestClient
+    sim: PackagedFleet, fleet: TestClient, console: TestClient, takes_mail: bool
 ) -> None:
+    sim.guests["shop"].intake = [Intake(kind="mail")] if takes_mail else []
     sim.schedule(searches=True)
     sim.check()
     sim.run(6 * 3600)
     first = sim.targets(sim.runs()[-1].rollout_id)["shop"].verdict.search.tries[0].order_id
     advice = " ".join(fleet.get(f"/api/patches/{first}").json()["advice"])
     for text in (advice, words_of(console.get(f"/console/orders/{first}"))):
-        assert "Nothing to do for this order" in text
+        assert "this order need not be repeated" in text
+        assert ("It takes mail: check whether any arrived" in text) == takes_mail
         assert "Still held back: cart 2." in text
         assert "order again" not in text
     assert "that patch has succeeded" in console.get(f"/console/orders/{first}").text
