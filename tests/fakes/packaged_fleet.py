@@ -133,12 +133,11 @@ class PackagedFleet(ScheduledFleet):
         self.start(policy={"mode": "dry-run"}, rings=[{"max_failure_percent": 100}])
         self.run(1800)
 
-    def order(self, name: str) -> None:
+    def order(self, name: str, **options: Any) -> None:
         """Patch a guest by a single order."""
         machine = self.machines[name]
-        self.call(
-            order_service.place, "patch", PatchRequest(agent_id=machine.node, vmid=machine.vmid, mode="apply"), ""
-        )
+        request = PatchRequest(agent_id=machine.node, vmid=machine.vmid, mode="apply", **options)
+        self.call(order_service.place, "patch", request, "")
         self.run(600)
 
     def roll_back(self, name: str) -> None:

@@ -491,6 +491,8 @@ def _after(
         if verdict.level not in PASSED and not verdict.changed:
             return old
         return _after_harmless(tx, old, patch, verdict, changes)
+    if patch.outcome == Outcome.REHEARSAL_FAILED and _has_known_cause(old, changes):
+        return old  # a clone's failure is the weaker evidence, and must not replace the proof
     is_try = bool(patch.request_as(PatchSpec).follows)  # the search bounds these itself
     new = replace(old, broken_at=patch.finished_at or patch.created_at, in_a_row=old.in_a_row + (not is_try))
     new = replace(new, broke_clone=patch.outcome == Outcome.REHEARSAL_FAILED)
@@ -521,6 +523,12 @@ def _after(
         allowed=[version for version in old.allowed if version not in ranking.versions],
         released=[version for version in old.released if version not in ranking.versions],
     )
+
+
+def _has_known_cause(own: FailureHistory, changes: Sequence[PackageChange]) -> bool:
+    """Return whether one of these versions is held, and proven to have broken the target itself."""
+    held = {(change.name, change.version) for change in changes}.intersection(own.search.found)
+    return any(own.proof_of(version) in {"guest", "clone"} for version in held)
 
 
 def _with_proof(own: FailureHistory) -> list[Version]:

@@ -133,6 +133,29 @@ def test_a_schedule_that_rehearses_finds_the_cause_without_any_rollback(database
         assert "proven" not in said
 
 
+@pytest.mark.parametrize("newer", [[], ["pkg01"]], ids=["alone", "with a newer update"])
+@pytest.mark.parametrize(("has_clones", "proof"), [(True, "on a clone"), (False, "by tests")])
+def test_a_proof_outlasts_a_failed_rehearsal_of_the_same_version(
+    database: Database, now: datetime, has_clones: bool, proof: str, newer: list[str]
+) -> None:
+    fleet = broken_by_shop(database, now, has_clones=has_clones)
+    fleet.schedule(searches=True)
+    fleet.night()
+    proven = {"shop": f"It is proven {proof} to have broken shop."}
+    assert holds(fleet) == proven
+    harm = fleet.history("shop").harm
+
+    fleet.publish(*newer)
+    fleet.check()
+    fleet.order("shop", rehearse=True, include_held=["shop"])
+    assert patches(fleet)[-1].order.id == fleet.history("shop").order_id
+    assert fleet.history("shop").has_failed
+    assert holds(fleet) == proven
+    assert fleet.history("shop").harm == harm
+    assert "has no network" not in fleet.night()
+    assert fleet.pending() == {"shop": ["shop"]}
+
+
 @pytest.mark.parametrize(
     ("needs", "also_bad", "guilty", "left"),
     [
