@@ -297,5 +297,5 @@ def _held(name: str, own: FailureHistory, held: list[PlannedPackage], patch: str
     if blamed:
         noun = "suspect" if len(blamed) == 1 else "suspects"
         release = f" To try the {noun} again, run: {held_versions.release_command(blamed)}"
-    lines.append(f"It gets all other updates, and a newer version as soon as there is one.{release}")
+    lines.append(held_versions.outlook(own) + release)
     return ReportItem(name=name, status="updates held back", tone="warn", lines=lines, advice=advice, path=HOLDS)

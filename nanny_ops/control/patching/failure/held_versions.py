@@ -72,6 +72,14 @@ def until(names: Iterable[str]) -> str:
     return "until there is a newer version"
 
 
+def outlook(own: FailureHistory) -> str:
+    """Return what a working target gets while versions are held back on it."""
+    sentence = "It gets all other updates, and a newer version as soon as there is one."
+    if any(is_application(name) for name, _ in own.search.held):
+        return f"{sentence} An application is tried again after two weeks if new versions cannot be looked up."
+    return sentence
+
+
 def release_command(versions: Iterable[Version], *options: str) -> str:
     """Return the command that releases these versions; a package alone would mean a user's hold of it."""
     labels = [f"{name} {short(number)}" for name, number in versions]

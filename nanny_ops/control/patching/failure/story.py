@@ -294,7 +294,7 @@ def _of_working(own: FailureHistory, held: list[HeldVersion], named: str) -> Sto
         return replace(story, next_step=search_by_hand(named))
     if not held:
         return replace(story, outlook="Its next patch tries again.")
-    return replace(story, outlook="It gets all other updates, and a newer version as soon as there is one.")
+    return replace(story, outlook=held_versions.outlook(own))
 
 
 def _with_proofs(own: FailureHistory, versions: list[Version]) -> list[HeldVersion]:

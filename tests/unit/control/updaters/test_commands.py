@@ -206,7 +206,9 @@ def test_a_rollback_for_an_application_blames_none_of_its_packages(
     assert "--include-held app:notes" in checked
 
 
-def test_the_report_names_a_guilty_application_once(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_report_names_a_guilty_application_once(
+    site: Site, fleet: TestClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def with_a_package(job: Job) -> ResultMetadata:
         found, library = site.result(job), PackageChange(name="libssl", old_version="1", version="2")
         return replace(found, outcome="ok" if found.success else found.outcome, package_list=[library])
@@ -223,6 +225,8 @@ def test_the_report_names_a_guilty_application_once(site: Site, monkeypatch: pyt
     assert "is not updated" not in said
     assert "for two weeks" in said
     assert "for two weeks" in site.sim.targets(key)["shop"].verdict.reason("rolled_back_first").detail
+    (guest,) = fleet.get("/api/proxmox/guests?name=shop").json()["items"]
+    assert "tried again after two weeks" in fleet.get(f"/api/proxmox/guests/{guest['id']}").text
 
 
 def test_a_request_says_which_ids_and_fields_it_takes(fleet: TestClient) -> None:
