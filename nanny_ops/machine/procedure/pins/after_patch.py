@@ -54,7 +54,7 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
     undone = set(installed).intersection(pins or ())
     if facts.rolled_back and len(undone) > 1:  # the list of holds has only the suspects among them
         updates = counted(len(undone), "update")
-        context.notes.append(f"Until its next patch, its own apt skips all {updates} that were undone.")
+        context.notes.append(f"All {updates} that were undone got a pin, so that apt skips them until the next patch.")
     context.journal.note_in_memory(pins=pins)
     record = Record(context.directory.parent, context.job.vmid)
     try:
