@@ -89,6 +89,13 @@ class Site:
         with ThreadPoolExecutor(len(self.posts)) as threads:
             list(threads.map(self.enlist, self.posts))
 
+    def await_reports(self) -> None:
+        """Wait for each agent's first report. One agent reports the whole cluster, so listed guests prove nothing."""
+        agents = {post.agent.id for post in self.posts}
+        until(
+            lambda: {row["agent_id"] for row in self.rows("/api/proxmox/guests")} >= agents, "each agent has reported"
+        )
+
     def start_plane(self) -> None:
         """Start the control plane, for the first time or again, and wait until it is ready."""
         with STARTS:

@@ -114,8 +114,8 @@ def schedule(site: Balanced, name: str, terms: dict[str, Any]) -> None:
 
 
 def test_a_rollout_goes_on_while_either_plane_is_killed(site: Balanced, lab: Lab) -> None:
-    vmids = list(site.logs)
-    until(lambda: {int(row["vmid"]) for row in site.rows("/api/proxmox/guests")} >= set(vmids), "the inventory")
+    vmids, agents = list(site.logs), {agent.id for agent in site.agents}
+    until(lambda: {row["agent_id"] for row in site.rows("/api/proxmox/guests")} >= agents, "each agent has reported")
     script = site.admin.post("/api/scripts", json={"name": "balanced", "content": SCRIPT}).json()["id"]
     terms = {"select": {"vmids": vmids}, "policy": {"mode": "apply", "script_id": script}}
     schedule(site, "first", terms | {"rings": [{"names": [lab.cluster.guests[vmids[0]].name], "bake_seconds": 0}]})

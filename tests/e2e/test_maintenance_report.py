@@ -35,6 +35,7 @@ def test_moved_guests_are_shown_on_their_new_nodes_at_once(tmp_path: Path) -> No
 
         add_ha_and_ceph(lab)
         site.open()
+        site.await_reports()
         until(is_shown, "the guests are shown")
         checked, policy = list[str](), {"mode": "apply", "script_id": site.upload(SCRIPT)}
         body = {"nodes": ["pve1"], "policy": policy, "restart_containers": True, "reboot": "never"}

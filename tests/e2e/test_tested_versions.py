@@ -22,7 +22,7 @@ def test_later_ring_installs_the_versions_that_the_canary_tested(site: Site) -> 
     repository.remove("nanny-demo-conf", "1.1-1")
     rings = [{"names": [site.lab.cluster.guests[canary].name]}]
     body = {"policy": {"mode": "apply"}, "select": {"vmids": [canary, later]}, "rings": rings, "versions": "tested"}
-    until(lambda: site.operator.post("/api/rollouts/plan", json=body).is_success, "the guests are reported")
+    site.await_reports()
     address = f"/api/rollouts/{site.operator.post('/api/rollouts', json=body).json()['id']}"
     until(lambda: site.operator.get(address).json()["state"] in ("completed", "halted"), "the rollout ends")
 
