@@ -21,6 +21,7 @@ RELEASED = {
     "0.5.0": "2168ca60bd4a91ba2cc8a6da03d6a4d0abd27062",
     "0.6.0": "137fb6a9f1326639d6b02e350a331b912116a358",
     "0.7.0": "841faea563c84a9b89d9bf55ce437436bf4f4e29",
+    "0.8.0": "e8aec3580ae33ea10df5295084a6835c028b35b4",
 }
 LAST_RELEASE = list(RELEASED)[-1]
 #: Seconds for a build, which may have to download its libraries.

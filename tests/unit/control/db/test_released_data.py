@@ -23,7 +23,7 @@ from tests.support.released import LAST_RELEASE, RELEASED
 from tests.support.tree import ROOT
 from tests.unit.control.conftest import emptied
 
-#: Release -> the revision of its database, after which its archive is named.
+#: Release -> the revision of its database.
 REVISIONS = {
     "0.1.0": "0020",
     "0.2.0": "0035",
@@ -33,6 +33,7 @@ REVISIONS = {
     "0.5.0": "0054",
     "0.6.0": "0058",
     "0.7.0": "0061",
+    "0.8.0": "0061",
 }
 #: The tables of which no migration may lose a row.
 KEPT = ("agents", "guests", "notification_targets", "operations", "package_exceptions", "schedules", "users")
@@ -45,7 +46,7 @@ ROLLED_BACK, WAITS_FOR_REPAIR = (
 
 def data_of(version: str, folder: Path) -> Database:
     need_program("xz")
-    unpack(ROOT / f"tests/recorded/plane-{REVISIONS[version]}.tar.xz", folder)
+    unpack(ROOT / f"tests/recorded/plane-{version}.tar.xz", folder)
     (file,) = folder.rglob("nanny-ops.db")
     return Database(sqlite_url(file.parent))
 
@@ -100,7 +101,7 @@ def test_the_data_of_a_release_is_migrated_whole(version: str, tmp_path: Path) -
 
 
 @pytest.mark.postgres
-@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"package_exceptions"})])
+@pytest.mark.parametrize(("version", "empty"), [("0.5.0", set()), (LAST_RELEASE, {"package_exceptions", "schedules"})])
 def test_the_data_of_a_recent_release_is_migrated_whole_on_postgres(
     version: str, empty: set[str], postgres_url: str, tmp_path: Path
 ) -> None:

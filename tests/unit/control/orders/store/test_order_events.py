@@ -17,7 +17,7 @@ from release.archive import unpack
 from tests.support.programs import need_program
 
 #: Database and outputs that a control plane of release ad1c663 left behind, and an instant shortly after.
-RECORDED = Path(__file__).parents[4] / "recorded" / "plane-0020.tar.xz"
+RECORDED = Path(__file__).parents[4] / "recorded" / "plane-0.1.0.tar.xz"
 THEN = datetime(2026, 12, 18, 16, 10, tzinfo=UTC)
 
 

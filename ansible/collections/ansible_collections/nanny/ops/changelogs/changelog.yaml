@@ -298,3 +298,7 @@ releases:
     - downgrade-old-version.yml
     - site-and-night.yml
     release_date: '2027-01-03'
+  0.9.0:
+    changes:
+      release_summary: The collection of nanny-ops 0.9.0.
+    release_date: '2027-01-04'
