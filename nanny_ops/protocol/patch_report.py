@@ -81,7 +81,11 @@ class RemainingPackage:
 BY_PACKAGE_MANAGER = ("held", "pinned")
 #: The codes of a :class:`Caution` that the verdict has as reasons.
 REPOSITORY_MISSING, LEFT_FOR_NODE = "repository_missing", "left_for_node"
-#: Likewise, for a release that would remove a package; ``--only`` with the caution's package stands for all of it.
+#: Likewise, for a source that offers another release of the distribution; nothing is installed from that source.
+OTHER_RELEASE = "other_release"
+#: The codes for faults in a target's sources, the most serious first. Updates may exist that the script cannot find.
+SOURCE_FAULTS = (OTHER_RELEASE, REPOSITORY_MISSING)
+#: The code for a release that would remove a package; ``--only`` with the caution's package stands for all of it.
 REPLACEMENT_LEFT = "replacement_left"
 #: The code for what the next boot would lack; after a dry run, what it would lack after the patch.
 NEXT_BOOT = "next_boot"
@@ -106,7 +110,7 @@ class Caution:
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
     #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; old_kernels; automatic_updates;
-    #: not_checked; already_failed; or refresh_hook.
+    #: not_checked; already_failed; refresh_hook; or other_release (a source of another release, which is not used).
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""
@@ -478,9 +482,13 @@ class PatchReport:
         """Return the script's warnings with a code."""
         return [caution for caution in self.cautions if caution.code == code]
 
-    def caution_text(self, code: str) -> str:
-        """Return the texts of those warnings as one; empty if there are none."""
-        return " ".join(caution.text for caution in self.cautions_of(code))
+    def caution_text(self, *codes: str) -> str:
+        """Return the texts of the warnings with these codes as one text; empty if there are none."""
+        return " ".join(caution.text for code in codes for caution in self.cautions_of(code))
+
+    def source_fault(self) -> str:
+        """Return the code of the most serious fault in the target's sources; empty if there is none."""
+        return next((code for code in SOURCE_FAULTS if self.cautions_of(code)), "")
 
     def failed_packages(self) -> list[Suspect]:
         """Return the suspects that dpkg could not install."""

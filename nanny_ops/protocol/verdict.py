@@ -197,6 +197,11 @@ CODES: dict[str, Code] = _OF_OUTCOMES | {
         "order",
     ),
     "repository_missing": Code("warning", "without a repository", "Some of its updates cannot be found."),
+    "other_release": Code(
+        "warning",
+        "with sources of another release",
+        "Its sources offer another release of its distribution, which a patch does not install.",
+    ),
     "left_for_node": Code("warning", "waiting for the node", "It has updates that would not work on its node."),
     "replacement_left": Code(
         "warning",

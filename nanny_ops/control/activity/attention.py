@@ -13,6 +13,7 @@ from nanny_ops.control.fleet import guest_search
 from nanny_ops.control.fleet.guest_search import Entry, Updates
 from nanny_ops.control.fleet.node_link import node_url
 from nanny_ops.control.fleet.patch_status import Assessment
+from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.fleet.task import BACKUPS
 from nanny_ops.control.guest_state.present import State
 from nanny_ops.control.orders.label import order_label
@@ -20,6 +21,7 @@ from nanny_ops.control.support.shown_text import short, words
 from nanny_ops.protocol.agents.agent import Agent
 from nanny_ops.protocol.finding import headline
 from nanny_ops.protocol.logic import not_running
+from nanny_ops.protocol.patch_report import OTHER_RELEASE
 from nanny_ops.protocol.rollout import Rollout
 from nanny_ops.protocol.text import units
 from nanny_ops.protocol.text.plural import counted, first_of
@@ -77,9 +79,9 @@ class GuestCounts:
         self._guests = guests
         #: Guests with security updates, the most affected first.
         self.exposed = sorted(by_updates["security"], key=guest_search.SORT_KEYS["updates"])
-        self.without_repository = [entry for entry in guests if entry.upkeep.kept.lacks_repository]
+        self.with_source_fault = [entry for entry in guests if entry.upkeep.kept.has_source_fault]
         self.unreported = [entry for entry in guests if entry.status == "unknown"]
-        self.unchecked = [one for one in by_updates["unknown"] if not one.upkeep.kept.lacks_repository]
+        self.unchecked = [one for one in by_updates["unknown"] if not one.upkeep.kept.has_source_fault]
         self.reboot_ids = [entry.guest.id for entry in guests if entry.needs_reboot]
         self.reboots = len(self.reboot_ids)
 
@@ -90,7 +92,7 @@ class GuestCounts:
 
 def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> list[Item]:
     """Return the list, the most urgent first, with the items of at ``most`` so many guests and hosts."""
-    unchecked_hosts = sum(host.state == "unknown" and not host.kept.lacks_repository for host in fleet.hosts.values())
+    unchecked_hosts = sum(host.state == "unknown" and not host.kept.has_source_fault for host in fleet.hosts.values())
     looked_after = guests.without(fleet.unpatched)
     groups = [
         ("state", _outages(fleet)),
@@ -100,7 +102,7 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
         ("orders", _failed_work(fleet)),
         ("cves", _urgent_cves(fleet.cves)),
         ("security updates", _security_updates(fleet, guests)),
-        ("repositories", _missing_repositories(fleet, looked_after)),
+        ("repositories", _source_faults(fleet, looked_after)),
         ("schedules", _doubtful_work(fleet)),
         ("storage", _node_warnings(fleet)),
         ("findings", _findings(fleet)),
@@ -302,17 +304,20 @@ def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessmen
     return item
 
 
-def _missing_repositories(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
+def _source_faults(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:
     items = []
     for agent in fleet.agents:
         host = fleet.hosts.get(agent.agent_id)
-        if host is not None and host.kept.lacks_repository:
-            items.append(Item("warn", _url_of(agent), f"{short(agent.hostname)} lacks a repository", host.kept.trouble))
-    for entry in guests.without_repository:
-        title = f"{short(entry.guest.name)} lacks a repository"
-        items.append(Item("warn", "/console/updates", title, entry.upkeep.kept.trouble))
+        if host is not None and host.kept.has_source_fault:
+            items.append(_source_fault(agent.hostname, _url_of(agent), host.kept))
+    items += [_source_fault(one.guest.name, "/console/updates", one.upkeep.kept) for one in guests.with_source_fault]
     yield from items[:FIRST_FEW]
-    yield from _more(items, "warn", "/console/updates", "hosts and guests that lack a repository")
+    yield from _more(items, "warn", "/console/updates", "hosts and guests with missing or wrong repositories")
+
+
+def _source_fault(name: str, url: str, kept: Upkeep) -> Item:
+    fault = "has sources of another release" if kept.trouble_outcome == OTHER_RELEASE else "lacks a repository"
+    return Item("warn", url, f"{short(name)} {fault}", kept.trouble)
 
 
 def _doubtful_work(fleet: Overview) -> Iterator[Item]:

@@ -38,7 +38,7 @@ from nanny_ops.protocol.logic.drain_changes import NOOUT
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.maintenance import MaintenanceNode, NodeStep
 from nanny_ops.protocol.operation import GOOD, OPEN, Outcome
-from nanny_ops.protocol.patch_report import NEXT_BOOT, REPOSITORY_MISSING, restored
+from nanny_ops.protocol.patch_report import NEXT_BOOT, SOURCE_FAULTS, restored
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.text.plural import counted
 from nanny_ops.protocol.verdict import DOWN
@@ -307,7 +307,7 @@ def _not_running(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
 def _why_no_work(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> str:
     """Return the reason of a node that is neither patched nor rebooted."""
     left = package.describe_left(run.tx, scan.agent_id, scan.target)
-    left = f"{restored(report).caution_text(REPOSITORY_MISSING)} {left}".strip()
+    left = f"{restored(report).caution_text(*SOURCE_FAULTS)} {left}".strip()
     waiting = _not_running(run, node)
     if left or waiting:
         return " ".join([f"Nothing can be installed. {left}" if left else "Its updates are installed.", *waiting])

@@ -35,7 +35,7 @@ from nanny_ops.protocol.patch_report import (
     NEXT_BOOT,
     NOT_CHECKED,
     REPLACEMENT_LEFT,
-    REPOSITORY_MISSING,
+    SOURCE_FAULTS,
     PatchReport,
 )
 from nanny_ops.protocol.text.clock import stamp
@@ -50,7 +50,7 @@ UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGE
 MAX_ITEMS, MAX_TEXT = 100, 300
 #: The codes of the warnings that still hold after a patch, and of those that are stored otherwise or not at all.
 _LASTING_CAUTIONS = (LEFT_FOR_NODE, REPLACEMENT_LEFT, AUTOMATIC_UPDATES, NOT_CHECKED)
-_OTHER_CAUTIONS = (REPOSITORY_MISSING, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
+_OTHER_CAUTIONS = (*SOURCE_FAULTS, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
 
 
 def remember(
@@ -86,9 +86,9 @@ def remember(
     after = replace(
         before, tried_at=now, trouble=problem, trouble_outcome=None if succeeded else order.outcome, body=body
     )
-    if report is not None and (missing := report.caution_text(REPOSITORY_MISSING)):
-        code = after.trouble_outcome if after.is_inconclusive else REPOSITORY_MISSING
-        after = replace(after, trouble=f"{missing[:1000]} {problem}".strip(), trouble_outcome=code)
+    if report is not None and (faults := report.caution_text(*SOURCE_FAULTS)):
+        code = after.trouble_outcome if after.is_inconclusive else report.source_fault()
+        after = replace(after, trouble=f"{faults[:1000]} {problem}".strip(), trouble_outcome=code)
     if before.is_inconclusive and not (is_complete or after.is_inconclusive):  # only a whole check ends the doubt
         after = replace(after, trouble=before.trouble, trouble_outcome=before.trouble_outcome)
     if is_complete:

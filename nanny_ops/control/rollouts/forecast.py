@@ -181,7 +181,7 @@ class Planner:
         if own.released:
             released = held_versions.describe(own.released)
             return f"Its patch of {own.broken_at:%Y-%m-%d} failed, and the suspect is no longer held: {released}."
-        if known.lacks_repository:
+        if known.has_source_fault:
             return known.trouble
         if known.trouble:
             return f"{known.trouble[:MAX_TROUBLE].rstrip('. ')}."

@@ -20,8 +20,8 @@ from nanny_ops.protocol.patch_report import (
     LEFT_FOR_NODE,
     NEXT_BOOT,
     REPLACEMENT_LEFT,
-    REPOSITORY_MISSING,
     SERVICE_LIST,
+    SOURCE_FAULTS,
     PatchReport,
     ServiceChange,
     Suspect,
@@ -416,7 +416,7 @@ def _of_clients(report: PatchReport) -> Iterator[VerdictReason]:
 
 def _of_cautions(report: PatchReport) -> Iterator[VerdictReason]:
     """Yield the warnings of the script that keep updates away until somebody acts; each has its own remedy."""
-    for code in (REPOSITORY_MISSING, LEFT_FOR_NODE):
+    for code in (*SOURCE_FAULTS, LEFT_FOR_NODE):
         if text := report.caution_text(code):
             yield _reason(code, text)
     if left := report.cautions_of(REPLACEMENT_LEFT):

@@ -12,6 +12,7 @@ from nanny_ops.protocol.patch_report import (
     AUTOMATIC_UPDATES,
     LEFT_FOR_NODE,
     NOT_CHECKED,
+    OTHER_RELEASE,
     REPLACEMENT_LEFT,
     REPOSITORY_MISSING,
     PatchReport,
@@ -109,7 +110,9 @@ def _done(order: PatchOperation) -> str:
     if order.report is not None and (failure := order.report.describe_failed_updates()):
         return f"{failure}; the rest was patched" if order.outcome == Outcome.OK else failure
     nothing = "no package has an update" if _has_more_than_packages(order) else "nothing to update"
-    if order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
+    if order.report is not None and order.report.cautions_of(OTHER_RELEASE):
+        nothing = "no update was found for the installed release"
+    elif order.report is not None and order.report.cautions_of(REPOSITORY_MISSING):
         nothing = "no update in the repositories that it has"
     elif order.report is not None and any(map(order.report.cautions_of, (LEFT_FOR_NODE, REPLACEMENT_LEFT))):
         nothing = "no update can be installed"

@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents, packages
 from nanny_ops.control.db.tables.patch import upkeep
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.protocol.patch_report import REPOSITORY_MISSING, Caution
+from nanny_ops.protocol.patch_report import SOURCE_FAULTS, Caution
 from nanny_ops.protocol.text.clock import EPOCH
 from nanny_ops.protocol.views.updater import ApplicationStatus
 
@@ -21,7 +21,7 @@ MAX_KEYS_PER_QUERY = 1_000
 #: Outcomes of a run that may have seen updates and did not report them all, and the trouble of one that could not.
 INCONCLUSIVE = (
     "partial", "quarantined", "script_failed", "timed_out", "bad_output", "disk_full", "rollback_failed",
-    REPOSITORY_MISSING,
+    *SOURCE_FAULTS,
 )  # fmt: skip
 #: Keys of a body: the script's warnings that still hold, and the packages of ``UpkeepRow.pinned``.
 CAUTIONS, PINNED = "cautions", "pinned"
@@ -50,7 +50,7 @@ class Upkeep:
     trouble: str = ""
     #: The last report; keys of PatchReport.
     body: dict[str, Any] = field(default_factory=dict)
-    #: The outcome of the order that ``trouble`` is about, if it is about one; or ``repository_missing``.
+    #: The outcome of the order that ``trouble`` is about, if it is about one; or one of ``SOURCE_FAULTS``.
     trouble_outcome: str | None = None
     #: The fields of ``ImageCounts``; None for a target without containers.
     images: dict[str, int] | None = None
@@ -73,9 +73,9 @@ class Upkeep:
         return self.trouble_outcome in INCONCLUSIVE
 
     @property
-    def lacks_repository(self) -> bool:
-        """Return whether its last check has succeeded, but has missed a repository; ``trouble`` names that."""
-        return self.trouble_outcome == REPOSITORY_MISSING
+    def has_source_fault(self) -> bool:
+        """Return whether the last scan succeeded, but found a fault in the sources; ``trouble`` describes it."""
+        return self.trouble_outcome in SOURCE_FAULTS
 
     @property
     def unreadable(self) -> str:

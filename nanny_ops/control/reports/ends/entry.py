@@ -32,7 +32,7 @@ from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.schedules import hold_list, next_run
 from nanny_ops.protocol.logic.judge import MAX_NAMES
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
-from nanny_ops.protocol.patch_report import RemainingPackage, restored
+from nanny_ops.protocol.patch_report import SOURCE_FAULTS, RemainingPackage, restored
 from nanny_ops.protocol.report import ReportItem, ReportTarget
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import at_least, counted, first_of
@@ -47,7 +47,7 @@ _DUTIES = {
     "security_updates_left": "security updates left",
 }
 #: The warnings whose detail says all.
-_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "repository_missing", "left_for_node", "replacement_left"})
+_TOLD_BY_DETAIL = frozenset({"no_protection", "left_out", "left_for_node", "replacement_left", *SOURCE_FAULTS})
 #: The reasons of a verdict that account for pending security updates.
 FIXES_LEFT = ("security_updates_left", "left_for_node")
 #: The reasons that name packages which a patch has left.

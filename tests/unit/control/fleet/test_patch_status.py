@@ -122,11 +122,12 @@ def test_partial_check_leaves_the_status_unknown(results: Results, asked: dict[s
     assert results.rows()["web1"].state == "unknown"
 
 
-def test_target_without_a_repository_is_unknown_until_a_whole_check_finds_one(results: Results) -> None:
-    missing = Caution(code="repository_missing", text="Enable it.")
-    results.end(outcome="nothing_to_do", report=PatchReport(cautions=[missing]))
+@pytest.mark.parametrize("code", ["repository_missing", "other_release"])
+def test_target_with_a_fault_in_its_sources_is_unknown_until_a_scan_finds_no_fault(results: Results, code: str) -> None:
+    fault = Caution(code=code, text="Correct the source.")
+    results.end(outcome="nothing_to_do", report=PatchReport(cautions=[fault]))
     assert results.rows()["web1"].state == "unknown"
-    assert results.rows()["web1"].why == missing.text
+    assert results.rows()["web1"].why == fault.text
     results.end(outcome="nothing_to_do", report=PatchReport())
     assert results.rows()["web1"].state == "up_to_date"
 
