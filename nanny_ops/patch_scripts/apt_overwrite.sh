@@ -5,11 +5,17 @@
 # "dpkg --verify" would read every file of each package. A package's files are no newer than its list of checksums, so
 # only those that are newer are read. A file that was replaced by one with an older date is not found.
 
+# Print the paths that an upgrade does not overwrite. A package's own list of configuration files lacks the obsolete ones,
+# such as an edited file after a downgrade; dpkg's status has them all.
+kept_files() {
+    dpkg-query -W -f='${Conffiles}\n' | sed -n 's/ remove-on-upgrade$//; s/ obsolete$//; s/^ \(.*\) [^ ]*$/\1/p'
+    cat "$database/diversions" 2>/dev/null
+}
 # The files of a package that may count: checksum, two blanks and path. Programs themselves rewrite what is below /var.
 packaged_files() { # its files in dpkg's database, without their ending
-    cat "$1.conffiles" "$database/diversions" 2>/dev/null | awk -v root="$root" 'FILENAME == "-" { kept[$0] = 1; next }
+    awk -v root="$root" 'FILENAME == ARGV[1] { kept[$0] = 1; next }
         { path = "/" substr($0, 35) }
-        !(path in kept) && path !~ /^\/(var|usr\/share\/(doc|man|info|locale|misc))\/|\.pyc$|\.cache$|\\/ { print $1 "  " root path }' - "$1.md5sums"
+        !(path in kept) && path !~ /^\/(var|usr\/share\/(doc|man|info|locale|misc))\/|\.pyc$|\.cache$|\\/ { print $1 "  " root path }' "$work/kept-files" "$1.md5sums"
 }
 changed_files() { # the same
     packaged_files "$1" >"$work/packaged"
@@ -20,6 +26,7 @@ changed_files() { # the same
 }
 
 report_overwritten() { # plan
+    kept_files >"$work/kept-files"
     awk -F '\t' -v kernels="$kernels" '$2 != "" && $3 != "" && $1 !~ kernels { print $1 }' "$1" | while read -r package; do
         record=$database/info/$package
         [ -f "$record.md5sums" ] || record=$record:$native
