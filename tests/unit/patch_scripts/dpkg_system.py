@@ -1,4 +1,4 @@
-"""A database of dpkg in a folder, for the shell of saved packages. ``df`` and ``apt-get`` are stand-ins."""
+"""A database of dpkg in a folder, for the shell of saved packages. ``df`` and the installation are stand-ins."""
 
 import hashlib
 import json
@@ -22,7 +22,7 @@ done
 eval "$(grep -e ^kernels= -e ^name_pattern= "{FOLDER}/apt.sh")"
 self=apt.sh native=amd64 database=$work/dpkg status=$work/dpkg/status marks=/dev/null preference_parts=$work/preferences
 dpkg=$(command -v dpkg) dry_run=false repair=false saving=true free=9000000
-export DPKG_ADMINDIR=$database
+export DPKG_ADMINDIR=$database APT_CONFIG=$work/system.conf
 df() {{ echo "disk 99999999 0 $free 1% /"; }}
 apt() {{ :; }}
 settle() {{ echo "dpkg $*"; }}
@@ -42,6 +42,13 @@ class System:
         self.root, self.info, self.saved = root, root / "dpkg/info", root / "var/cache/nanny-saved-packages"
         self.info.mkdir(parents=True)
         self._stanzas: dict[str, str] = {}
+        for folder in ("etc/apt/apt.conf.d", "etc/apt/sources.list.d", "var/lib/apt/lists/partial"):
+            (root / folder).mkdir(parents=True)
+        (root / "system.conf").write_text(
+            f'Dir "{root}/"; Dir::State::status "{root}/dpkg/status"; Dir::Etc::preferences "{root}/own";\n'
+            f'Dir::Etc::preferencesparts "{root}/preferences"; Dir::Cache::pkgcache ""; Dir::Cache::srcpkgcache "";\n'
+            'APT::Architecture "amd64"; APT::Architectures { "amd64"; "i386"; }; APT::Sandbox::User "root";\n'
+        )
 
     def install(
         self, name: str, version: str, *more: str, state: str = INSTALLED, files: tuple[Path, ...] = ()
@@ -64,6 +71,10 @@ class System:
     def files(self) -> list[str]:
         """Return the saved packages, such as ``app_1``."""
         return sorted(path.stem for path in self.saved.rglob("*.deb"))
+
+    def environment(self) -> dict[str, str]:
+        """Return the variables with which the real apt and dpkg-query read this system."""
+        return {"PATH": "/usr/bin:/bin", "APT_CONFIG": f"{self.root}/system.conf", "DPKG_ADMINDIR": f"{self.root}/dpkg"}
 
     def run(self, text: str) -> list[str]:
         """Run shell text, and return the lines that it prints."""

@@ -1,5 +1,6 @@
 """Write the pin file of a target."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import PurePath
 
@@ -9,16 +10,24 @@ from nanny_ops.patch_scripts.assembled import FOLDER, compact
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.pins import MAX_PINS, PIN_FILE, is_exact
 
-SECONDS = 120
+#: Enough for the script's 45 seconds of ``apt-get update``, and for its simulations on a slow guest.
+SECONDS = 180
+MAX_WARNINGS, MAX_WARNING_LENGTH = 10, 1000
+_WARNING = "warning: "
 #: Sets the variables that the functions otherwise get from ``apt.sh``, and calls them.
-_MAIN = """
+_MAIN = f"""
 export LC_ALL=C
 set -f
-eval "$(apt-config shell native APT::Architecture preferences Dir::Etc::preferences/f \
+eval "$(apt-config shell native APT::Architecture lists Dir::State::lists/d \
     preference_parts Dir::Etc::preferencesparts/d)"
-: "${preference_parts:?apt-config does not answer}"
+: "${{preference_parts:?apt-config does not answer}}"
 dpkg=$(command -v dpkg-query)
-dpkg=${dpkg%-query}
+dpkg=${{dpkg%-query}}
+work=$(mktemp -d /var/tmp/nanny-apt.XXXXXXXX) || exit
+trap 'rm -rf "$work"' EXIT
+trap 'exit 1' HUP INT TERM
+chmod 755 "$work"
+pin_warning() {{ printf '{_WARNING}%s\\n' "$1"; }}
 set_pins "$@" && effective_pins
 """
 
@@ -37,8 +46,12 @@ class Content:
         return [f"{kind}={pin}" for kind, pins in kinds.items() for pin in dict.fromkeys(pins) if is_exact(pin)]
 
 
-def write(target: Commands, content: Content) -> list[str]:
-    """Write as many pins as one call takes, and return those that apt then obeys. Raises MachineError."""
+def write(target: Commands, content: Content, warn: Callable[[str], None] = lambda _: None) -> list[str]:
+    """Write as many pins as one call takes, and return those that apt then obeys. Raises MachineError.
+
+    The result includes the protective pins, which keep a full upgrade from removing packages. ``warn`` gets a message
+    about protective pins, about pins that were too dangerous to write, and about pins that could not be checked.
+    """
     argv = ["sh", "-c", _script(), "sh"]
     room = target.max_arguments - sum(map(len, argv))
     for argument in content.arguments():
@@ -49,8 +62,10 @@ def write(target: Commands, content: Content) -> list[str]:
     result = target.command(argv, SECONDS)
     if result.exit_code != 0 or result.timed_out:
         raise MachineError(plain(result.stderr.decode("utf-8", "replace").strip()[-200:]) or "It gave no answer.")
-    pins = result.stdout.decode("utf-8", "replace").replace(" ", "=").splitlines()
-    return list(filter(is_exact, pins))[:MAX_PINS]
+    lines = result.stdout.decode("utf-8", "replace").splitlines()
+    for warning in [line for line in lines if line.startswith(_WARNING)][:MAX_WARNINGS]:
+        warn(plain(warning.removeprefix(_WARNING)[:MAX_WARNING_LENGTH]))
+    return list(filter(is_exact, (line.replace(" ", "=") for line in lines)))[:MAX_PINS]
 
 
 def _script() -> str:

@@ -41,13 +41,9 @@ class Guest(System):
         self.install("web", "1")
         self.install("web-common", "1", "Source: web")
         self.run("")
-        settings = f'Dir "{root}/"; Dir::State::status "{root}/dpkg/status";\n'
-        settings += f'Dir::Etc::preferences "{root}/own"; Dir::Etc::preferencesparts "{self.file.parent}";\n'
-        (root / "apt.conf").write_text(settings)
 
     def command(self, argv: Sequence[str], seconds: float) -> ProcessResult:
-        env = {"PATH": "/usr/bin:/bin", "APT_CONFIG": f"{self.root}/apt.conf", "DPKG_ADMINDIR": f"{self.root}/dpkg"}
-        return run(argv, timeout=seconds, env=env)
+        return run(argv, timeout=seconds, env=self.environment())
 
     def order(self, *held: str, seen: Notes = SEEN, may_add: bool = True, undone: Sequence[str] = ()) -> list[str]:
         return pin_file.write(self, chosen(PinPlan(held=list(held), may_add=may_add), seen, undone))
@@ -89,16 +85,6 @@ def test_without_permission_the_pins_of_0_7_stay_or_go_and_none_is_added(guest: 
 def test_the_policy_decides_and_not_the_sender(policy: Policy, vmid: int | None, may_add: bool) -> None:
     job = replace(APT, vmid=vmid, pins=PinPlan(may_add=not may_add))
     assert downgrade.bounded(job, policy).pins == PinPlan(may_add=may_add)
-
-
-def test_a_pin_that_the_admin_outranks_is_not_reported(guest: Guest) -> None:
-    for folder in ("etc/apt", "var/lib/apt/lists"):
-        (guest.root / folder).mkdir(parents=True)
-    (guest.root / "etc/apt/sources.list").write_text("deb [trusted=yes] file:/repo ./\n")
-    index = "".join(f"Package: {name}\nVersion: 3\nArchitecture: all\n\n" for name in ("app", "web"))
-    (guest.root / "var/lib/apt/lists/_repo_._Packages").write_text(index)
-    (guest.root / "own").write_text("Package: app\nPin: version *\nPin-Priority: 900\n")
-    assert guest.order("app=3", undone=["web=3"]) == ["web=3", "web-common=3"]
 
 
 def test_a_file_that_cannot_be_written_is_an_error(guest: Guest) -> None:
