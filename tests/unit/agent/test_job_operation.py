@@ -21,7 +21,7 @@ from nanny_ops.agent.worker import Worker
 from nanny_ops.errors import DiskFull, HelperAway, MachineError, VerbRefused
 from nanny_ops.machine.dispatch.perform import perform
 from nanny_ops.machine.interface.verbs import DecideJob, GetJob, JobPhase, JobState, ProxmoxAccess, ScriptJob, StartJob
-from nanny_ops.machine.trust.policy import Policy
+from nanny_ops.machine.trust.policy import Policy, load
 from nanny_ops.protocol.reboot import RebootRecord
 from nanny_ops.protocol.repair_wait import RepairDecision, RepairWait
 from tests.fakes.control_plane import AGENT, NOON, FakeControlPlane, make_context
@@ -223,3 +223,25 @@ def test_a_new_kind_that_runs_a_script_needs_no_code_on_the_machine(bench: Bench
     bench.operations, bench.pause = (Echo,), 0.1
     assert bench.run(REBOOT) == {"outcome": "ok", "said": "hello\n", "id": "op-1"}
     assert list((bench.folder / "jobs").iterdir()) == []
+
+
+ON_GUEST = {"lxc_id": "lxc-101", "vmid": "101", "target": "lxc:101"}
+CHANGES = {
+    "reboot": ON_GUEST,
+    "prune": ON_GUEST | {"kind": "prune", "snapshots": [{"name": "nanny-1", "operation_id": "patch-1"}]},
+}
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("kind", CHANGES)
+@pytest.mark.parametrize(
+    ("limit", "starts"),
+    [("targets = [101]", 1), ("read_only = [101]", 0), ('times = ["22:00-05:00"]\ntime_zone = "UTC"', 0)],
+)
+def test_the_agent_applies_the_limits_of_the_policy_to_each_kind_of_job(
+    tmp_path: Path, kind: str, limit: str, starts: int
+) -> None:
+    (tmp_path / "policy.toml").write_text(f'operations = ["{kind}"]\n{limit}')
+    bench = Bench(tmp_path, load(str(tmp_path / "policy.toml")))
+    bench.run(REBOOT | CHANGES[kind])
+    assert len(bench.machine.started) == starts

@@ -20,6 +20,7 @@ from nanny_ops.machine.interface.verbs import (
     KeySignature,
     PruneJob,
     RebootJob,
+    RestartJob,
     RollbackJob,
     ScriptJob,
     SignatureCheck,
@@ -29,6 +30,7 @@ from nanny_ops.patch_scripts.assembled import release_script
 from nanny_ops.protocol import prune, rollback
 from nanny_ops.protocol.application import ImagePlan
 from nanny_ops.protocol.diagnosis import Scope
+from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.drain import DrainSpec
 from nanny_ops.protocol.probe import Probe
 from nanny_ops.protocol.prune import Doomed
@@ -517,3 +519,64 @@ def test_a_drain_moves_only_guests_that_the_policy_allows(tmp_path: Path) -> Non
     assert authorizer.authorize(job) == job
     with pytest.raises(VerbRefused, match="the target 102"):
         authorizer.authorize(replace(job, spec=replace(spec, guests=[101, 102])))
+
+
+ALLOWS_ALL = WIDE.replace('"reboot"', '"reboot", "restart", "drain"') + "images = true\n"
+EVACUATION = DrainSpec(action="evacuate", maintenance_id="m-1", guests=[101])
+OTHER_CHANGES = {
+    "patch": replace(APPLY, vmid=101),
+    "images": replace(APPLY, vmid=101, plan=Plan(), images=ImagePlan(update=True)),
+    "downgrade": replace(APPLY, vmid=101, plan=Plan(downgrade=Downgrade(packages=["nginx"]))),
+    "rehearsal": replace(APPLY, vmid=101, plan=Plan(rehearse=True)),
+    "try on a clone": replace(APPLY, vmid=101, plan=ON_CLONE),
+    "reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300),
+    "forced reboot": RebootJob(job_id="r", vmid=101, reason="", timeout_seconds=300, force=True),
+    "restart": RestartJob(job_id="r", vmid=101, unit="app.service", timeout_seconds=60),
+    "unattended rollback": replace(GO_BACK, is_unattended=True),
+    "evacuation": DrainJob(job_id="d", spec=EVACUATION, timeout_seconds=60),
+}
+
+
+@pytest.mark.parametrize("limit", ["read_only = [101]", 'targets = ["host"]', 'times = ["sat"]'])
+@pytest.mark.parametrize("kind", OTHER_CHANGES)
+def test_the_limits_of_the_policy_bind_every_other_kind_of_change(tmp_path: Path, kind: str, limit: str) -> None:
+    make(tmp_path, ALLOWS_ALL + 'targets = ["host", 101]').authorize(OTHER_CHANGES[kind])
+    assert "local policy" in refused(make(tmp_path, ALLOWS_ALL + limit), OTHER_CHANGES[kind])[1]
+
+
+@pytest.mark.parametrize("limit", ["targets = []", "modes = []", "operations = []"])
+@pytest.mark.parametrize("job", [APPLY, GO_BACK, NEXT_RELEASE], ids=["patch", "rollback", "release upgrade"])
+def test_an_empty_list_in_the_policy_allows_nothing(tmp_path: Path, job: Job, limit: str) -> None:
+    policy = limit if limit.startswith("operations") else WIDE + limit
+    assert "local policy" in refused(make(tmp_path, policy), job)[1]
+
+
+@pytest.mark.parametrize("job", [APPLY, NEXT_RELEASE], ids=["patch", "release upgrade"])
+def test_every_hook_of_an_order_must_be_a_listed_script(tmp_path: Path, job: ScriptJob) -> None:
+    authorizer = make(tmp_path, WIDE + f'scripts = ["{JOB.sha256}"]')
+    unlisted = replace(PRE_HOOK, script=b"id", sha256=hashlib.sha256(b"id").hexdigest())
+    plan = job.plan or Plan()
+    authorizer.authorize(replace(job, plan=replace(plan, hooks=[PRE_HOOK, PRE_HOOK])))
+    assert unlisted.sha256 in refused(authorizer, replace(job, plan=replace(plan, hooks=[PRE_HOOK, unlisted])))[1]
+
+
+@pytest.mark.parametrize(
+    "job",
+    [replace(APPLY, vmid=101, plan=ON_CLONE), replace(NEXT_RELEASE, plan=replace(NEXT_RELEASE.plan, rehearse=True))],
+    ids=["try on a clone", "release upgrade"],
+)
+def test_no_kind_of_order_gets_a_clone_unless_the_policy_allows_rehearsals(tmp_path: Path, job: ScriptJob) -> None:
+    make(tmp_path, WIDE).authorize(job)
+    assert "rehearsals" in refused(make(tmp_path, WIDE.replace("rehearsals = true", "")), job)[1]
+
+
+@pytest.mark.parametrize("allows_images", [True, False])
+def test_a_prune_may_remove_images_only_if_the_policy_allows_images(tmp_path: Path, allows_images: bool) -> None:
+    job = replace(REMOVE, snapshots=[OURS, replace(OURS, name="nanny-2", images=["sha256:" + "1" * 64])])
+    allowed = make(tmp_path, ALLOWS_ALL if allows_images else WIDE).authorize(job)
+    assert [bool(item.images) for item in allowed.snapshots] == [False, allows_images]
+
+
+def test_a_prune_is_refused_if_its_last_snapshot_has_a_foreign_name(tmp_path: Path) -> None:
+    job = replace(REMOVE, snapshots=[OURS, replace(OURS, name="before-upgrade")])
+    assert "not a snapshot of nanny-ops" in refused(make(tmp_path, WIDE), job)[1]

@@ -1,5 +1,6 @@
 """Orders to remove snapshots become jobs, and each snapshot is reported."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,7 @@ from nanny_ops.machine.interface.verbs import PruneJob
 from nanny_ops.protocol.prune import Doomed, Removal
 from tests.fakes.control_plane import AGENT
 from tests.fakes.machine_client import result
-from tests.unit.agent.test_job_operation import Bench
+from tests.unit.agent.test_job_operation import ALLOWED, Bench
 
 PRUNE = {
     "id": "op-1", "agent_id": AGENT, "lxc_id": "lxc-101", "vmid": "101", "target": "lxc:101", "status": "pending",
@@ -36,3 +37,12 @@ def test_prune_refuses_a_malformed_order_without_starting_a_job(tmp_path: Path, 
     bench = Bench(tmp_path)
     assert bench.run({**PRUNE, **values})["outcome"] == "refused"
     assert bench.machine.started == []
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("allows_images", [True, False])
+def test_prune_removes_images_only_if_the_policy_allows_images(tmp_path: Path, allows_images: bool) -> None:
+    bench = Bench(tmp_path, replace(ALLOWED, images=allows_images))
+    bench.run(PRUNE | {"snapshots": [PRUNE["snapshots"][0] | {"images": ["sha256:" + "1" * 64]}]})
+    [job] = bench.machine.started
+    assert bool(job.snapshots[0].images) is allows_images

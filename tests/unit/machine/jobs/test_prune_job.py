@@ -208,3 +208,23 @@ def test_no_further_snapshot_is_removed_while_the_last_task_may_still_run(bench:
 def test_the_next_process_does_not_repeat_a_removal(bench: Bench) -> None:
     first = bench.run("nanny-1")
     assert bench.run("nanny-1") == first
+
+
+@pytest.mark.parametrize(("recorded_job", "is_removed"), [("patch-3", True), ("patch-4", False)])
+def test_a_snapshot_without_our_description_needs_the_record_of_that_very_patch(
+    bench: Bench, recorded_job: str, is_removed: bool
+) -> None:
+    bench.records.add(Record(vmid=101, name="nanny-3", job_id=recorded_job, made=5))
+    bench.run("nanny-3")
+    assert ("nanny-3" not in bench.node.snapshots) is is_removed
+
+
+def test_the_images_of_a_remaining_snapshot_stay_when_another_snapshot_is_removed(bench: Bench) -> None:
+    target, words = FakeTarget(bench.node), []
+    target.one = lambda argv: words.extend(argv) or ended(0)
+    images = {"nanny-1": "sha256:" + "1" * 64, "nanny-3": "sha256:" + "3" * 64}
+    doomed = [Doomed(name=name, operation_id="patch-1", images=[image]) for name, image in images.items()]
+    job = PruneJob(job_id="prune-1", vmid=101, snapshots=doomed, timeout_seconds=600)
+    bench.directory.mkdir()
+    PruneRun(bench.directory, job, lambda _: bench.node, bench.time.pace, inside=lambda: target).execute()
+    assert [name for name, image in images.items() if image in " ".join(words)] == ["nanny-1"]

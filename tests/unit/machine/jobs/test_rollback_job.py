@@ -192,3 +192,47 @@ def test_an_outage_during_the_checks_is_reported_as_having_changed_nothing(tmp_p
     bench = Bench(tmp_path, before=fail)
     assert bench.run()[1] == f"No answer. {UNCHANGED}"
     assert bench.changes == []
+
+
+@pytest.mark.parametrize(
+    ("text", "recorded_job", "outcome"),
+    [
+        ("mine", "patch-1", "ok"),
+        ("mine", "patch-2", "refused"),
+        (description("patch-2"), "", "refused"),
+        ("", "", "refused"),
+    ],
+    ids=["recorded for the patch", "recorded for another patch", "made by another patch", "no description"],
+)
+def test_a_rollback_needs_proof_that_the_named_patch_made_the_snapshot(
+    tmp_path: Path, text: str, recorded_job: str, outcome: str
+) -> None:
+    bench = Bench(tmp_path)
+    bench.node.snapshots["nanny-2"]["description"] = text
+    if recorded_job:
+        Records(bench.jobs).add(Record(vmid=101, name="nanny-2", job_id=recorded_job, made=5))
+    assert bench.run("nanny-2")[0] == outcome
+    assert ("rollback" in bench.changes) is (outcome == "ok")
+
+
+@pytest.mark.parametrize("state", ["prepare", "delete"])
+def test_no_rollback_uses_a_snapshot_whose_creation_or_removal_has_failed(tmp_path: Path, state: str) -> None:
+    bench = Bench(tmp_path)
+    bench.node.snapshots["nanny-1"]["snapstate"] = state
+    assert (bench.run()[0], bench.changes) == ("refused", [])
+
+
+@pytest.mark.parametrize("running", [True, False])
+@pytest.mark.parametrize(("active", "outcome"), [(1, "ok"), (0, "blocked")])
+def test_a_rollback_needs_the_storage_of_a_disk_that_only_the_snapshot_has(
+    tmp_path: Path, running: bool, active: int, outcome: str
+) -> None:
+    bench = Bench(tmp_path, running=running)
+    answers = {
+        "nodes/pve1/lxc/101/snapshot/nanny-1/config": bench.node.conf | {"mp0": "slow:vm-101-disk-1,mp=/srv"},
+        "nodes/pve1/storage/slow/status": {"active": active},
+    }
+    get = bench.node.get
+    bench.node.get = lambda path, **more: answers.get(path) or get(path, **more)
+    assert bench.run()[0] == outcome
+    assert ("rollback" in bench.changes) is bool(active)

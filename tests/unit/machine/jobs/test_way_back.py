@@ -17,7 +17,7 @@ from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
 from nanny_ops.machine.launch import pending_start
 from nanny_ops.machine.launch.pending_start import PendingStart
-from nanny_ops.machine.procedure import access, protection, rollback
+from nanny_ops.machine.procedure import access, protection, rollback, start_check
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.journal import Journal
 from nanny_ops.machine.procedure.pve_guest import PveGuest
@@ -453,3 +453,14 @@ def test_the_lock_of_our_own_failed_removal_prevents_no_rollback(node: Node) -> 
     node.guests[ON_THIN].snapshots["nanny-other"]["snapstate"] = "delete"
     node.pve.state.update(ON_THIN, lock="snapshot-delete")
     assert node.order_rollback(ON_THIN).outcome == "ok"
+
+
+def test_vm_is_left_running_if_the_room_beside_its_wiped_volume_is_unknown(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = Node(tmp_path, "qemu")
+    options = {"snapshot-as-volume-chain": "1", "saferemove": "1"}
+    node.pve.state.storages["pool"] = Storage("pool", "lvm", options=options)
+    monkeypatch.setattr(start_check, "read_storage", lambda *_: start_check.StorageState(is_active=True))
+    assert "its free space is unknown" in node.order_rollback(SHARED).reason
+    assert (node.rollbacks, SHARED in node.pve.running()) == (0, True)

@@ -133,3 +133,12 @@ def test_a_backup_protects_a_patch_up_to_its_maximum_age(tmp_path: Path, age: in
     node = BackupNode()
     node.add({"ctime": node.clock() - age})
     assert patch(tmp_path, node, backup_storage="", backup_max_age_hours=1) is outcome
+
+
+@pytest.mark.parametrize("missing", ["", "size", "ctime", "vmid"])
+def test_a_backup_without_size_time_or_guest_does_not_protect_a_patch(tmp_path: Path, missing: str) -> None:
+    node = BackupNode()
+    node.add({"ctime": int(node.clock())})
+    node.backups[0].pop(missing, None)
+    outcome = patch(tmp_path, node, backup_storage="", backup_max_age_hours=24)
+    assert outcome is (Outcome.UNPROTECTED if missing else Outcome.OK)

@@ -315,3 +315,10 @@ def test_idle_updaters_make_a_snapshot_needless_only_without_any_doubt(tmp_path:
 def test_a_failed_script_without_a_result_is_no_stopped_installation(tmp_path: Path) -> None:
     failed = replace(says(Outcome.SCRIPT_FAILED)(), done=None)
     assert ending.of_stop(Play(tmp_path, SNAPSHOT).context(), failed) is None
+
+
+@pytest.mark.parametrize(("changes", "end"), [(b"[]\n", StepEnd.PACKAGES_LOCKED), (b"", None), (b"[{", None)])
+def test_a_script_without_a_readable_package_list_may_have_changed_something(
+    changes: bytes, end: StepEnd | None
+) -> None:
+    assert ending.said_by_script(says(Outcome.BLOCKED, changes=changes)()) is end

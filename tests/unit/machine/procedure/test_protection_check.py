@@ -4,6 +4,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -144,3 +145,16 @@ def test_a_container_that_serves_a_fuse_mount_is_not_frozen(
         check(context, context.pve)
     play.node.running = False
     check(context, context.pve)
+
+
+@pytest.mark.parametrize("free", [50, 2])
+def test_a_snapshot_needs_room_on_the_storage_of_a_mount_point_too(tmp_path: Path, free: int) -> None:
+    recorded = node("lxc", 500)
+    answers = {
+        "nodes/pve1/lxc/101/config": {"rootfs": "pool:101/disk.raw,size=9G", "mp0": "tank:101/data.raw,mp=/srv"},
+        "nodes/pve1/storage/tank/status": {"avail": free * GIB, "total": 2048 * GIB},
+        "storage": [{"storage": name, "type": "btrfs"} for name in ("pool", "tank")],
+    }
+    api = Mock(get=lambda path, **more: answers.get(path) or recorded.get(path, **more))
+    with nullcontext() if free == 50 else pytest.raises(SnapshotImpossible, match="Storage tank"):
+        check_snapshot(tmp_path, api)

@@ -7,9 +7,12 @@ from pathlib import Path
 import pytest
 
 from nanny_ops.machine.procedure import protection
+from nanny_ops.machine.procedure.health import result
 from nanny_ops.machine.procedure.job_context import Skip
 from nanny_ops.machine.procedure.snapshot_record import Record
+from nanny_ops.machine.targets.script_run import RunResult
 from nanny_ops.protocol.operation import Outcome
+from nanny_ops.protocol.patch_report import Watch
 from nanny_ops.protocol.release_upgrade import ReleaseUpgrade
 from tests.unit.machine.procedure.stage import LIST, Play, ended
 from tests.unit.machine.procedure.test_ending import OFFLINE, WATCHED, after_the_script, says
@@ -107,3 +110,13 @@ def test_no_snapshot_is_removed_from_a_guest_that_may_be_busy(tmp_path: Path, ap
     context.journal.note(left_busy=left_busy)
     with pytest.raises(Skip):
         protection.release(context, needless=True)
+
+
+@pytest.mark.parametrize(("health", "is_kept"), [("healthy", False), ("unknown", True)])
+def test_an_older_snapshot_stays_if_the_health_is_unknown_although_no_probe_has_failed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, health: str, is_kept: bool
+) -> None:
+    play = with_older_snapshot(Play(tmp_path, replace(SNAPSHOT, keep_snapshot_hours=1)))
+    monkeypatch.setattr(result, "watch", lambda *_: Watch(result=health))
+    play.workflow()._release(RunResult(Outcome.OK, "1 package."))
+    assert ("nanny-old" in play.node.snapshots) is is_kept

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from nanny_ops import errors
-from nanny_ops.machine.proxmox import snapshot
+from nanny_ops.machine.proxmox import snapshot, zfs
 from nanny_ops.machine.proxmox.power import Guest
 from tests.unit.machine.proxmox.recorded import Recorded, Time, changes, refused
 
@@ -133,3 +133,30 @@ def test_a_lock_is_cleared_only_if_an_ended_task_of_ours_has_left_it(
     root = Mock(get=Mock(return_value=tasks))
     assert snapshot.clear_own_lock(made, SNAP, root) is is_cleared
     assert root.unlock.called is is_cleared
+
+
+def on_two_datasets() -> Recorded:
+    conf = {"rootfs": "tank:subvol-106-disk-0,size=4G", "mp0": "tank:subvol-106-disk-1,mp=/srv,size=4G"}
+    made = Recorded().say(f"{SNAP.path}/snapshot", ROWS).say(f"{SNAP.path}/snapshot/nanny-pre/config", conf)
+    return made.say("storage", [{"storage": "tank", "type": "zfspool", "pool": "tank"}])
+
+
+def test_a_hold_on_the_second_disk_postpones_the_removal(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(zfs, "is_held", lambda dataset, _: dataset.endswith("disk-1"))
+    with pytest.raises(errors.SnapshotHeld, match="tank/subvol-106-disk-1@nanny-pre"):
+        snapshot.delete(on_two_datasets(), SNAP, "nanny-pre")
+
+
+def test_a_newer_zfs_snapshot_of_the_second_disk_forbids_the_rollback(monkeypatch: pytest.MonkeyPatch) -> None:
+    newer: dict[str, list[str]] = {}
+    monkeypatch.setattr(zfs, "newer_than", lambda dataset, _: newer.get(dataset, []))
+    snapshot.check_newest(on_two_datasets(), SNAP, "nanny-pre")
+    newer["tank/subvol-106-disk-1"] = ["hourly"]
+    with pytest.raises(errors.SnapshotInTheWay, match="tank/subvol-106-disk-1@hourly"):
+        snapshot.check_newest(on_two_datasets(), SNAP, "nanny-pre")
+
+
+@pytest.mark.parametrize("key", ["scsi1", "virtio0", "sata0", "ide0", "efidisk0", "tpmstate0"])
+def test_the_storage_of_every_kind_of_vm_disk_belongs_to_the_snapshot(key: str) -> None:
+    conf = {key: "fast:vm-106-disk-1,size=4M", "ide2": "isos:iso/a.iso,media=cdrom", "unused0": "old:vm-106-disk-9"}
+    assert snapshot.storages_of(Guest("pve1", "qemu", 106), conf) == ["fast"]

@@ -11,12 +11,15 @@ from nanny_ops.lab.pve.state.guest import Guest
 from nanny_ops.lab.pve.state.storage import Volume
 from nanny_ops.machine.guest_starter import lock_instance
 from nanny_ops.machine.launch import launcher, pending_clone
+from nanny_ops.machine.rehearsal import removal
 from nanny_ops.machine.rehearsal.clone import vmids_of
+from nanny_ops.machine.rehearsal.node import Node
 from nanny_ops.machine.targets import target_lock
 from nanny_ops.protocol.logic.progress import REHEARSAL_STEPS
 from nanny_ops.protocol.pve.pve_access import CLONE_POOL
 from tests.fakes.rehearsal_node import VMID, RehearsalNode
 from tests.unit.machine.procedure.stage import ended
+from tests.unit.machine.proxmox.recorded import Time
 
 
 def assert_as_before(node: RehearsalNode, before: dict[str, object], moment: str = "") -> None:
@@ -313,3 +316,51 @@ def test_the_lock_of_a_guest_without_our_snapshot_stays(tmp_path: Path) -> None:
     node.run_remover()
     assert node.original.lock == "disk"
     assert node.others() == []
+
+
+CLONE = pending_clone.PendingClone(
+    order_id="op-1",
+    node="pve1",
+    original=VMID,
+    hostname="web",
+    onboot=False,
+    snapshot="nanny-1",
+    vmid=900,
+    mark="a1b2",
+    storages=["thin"],
+)
+MARKED = {"description": "a1b2", "rootfs": "thin:vm-900-disk-0", "digest": "d"}
+UNMARKED = {"rootfs": "thin:vm-900-disk-0", "digest": "d"}
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("pool", "confs", "deleted"),
+    [
+        pytest.param(CLONE_POOL, [MARKED], ["900"], id="the clone"),
+        pytest.param("", [MARKED], [], id="in no pool"),
+        pytest.param("production", [MARKED], [], id="in another pool"),
+        pytest.param(CLONE_POOL, [UNMARKED], [], id="no description"),
+        pytest.param(CLONE_POOL, [MARKED | {"description": "c3d4"}], [], id="another mark"),
+        pytest.param(CLONE_POOL, [MARKED | {"lock": "create"}, UNMARKED], [], id="replaced during the wait"),
+        pytest.param(CLONE_POOL, [MARKED | {"lock": "create"}], ["thin:vm-900-disk-1", "900"], id="half created"),
+    ],
+)
+def test_only_the_marked_clone_in_its_pool_and_its_disks_are_destroyed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, pool: str, confs: list[dict[str, str]], deleted: list[str]
+) -> None:
+    removed, readings = list[str](), iter(confs)
+    content = {"thin:vm-900-disk-0": "rootdir", "thin:vm-900-disk-1": "rootdir", "thin:backup/900.tar": "backup"}
+
+    def get(path: str, **_: object) -> object:
+        if path == "cluster/resources":
+            return [] if "900" in removed else [{"vmid": 900, "type": "lxc", "node": "pve1", "pool": pool}]
+        if path.endswith("/content"):
+            return [{"volid": volume, "content": kind} for volume, kind in content.items()]
+        return next(readings, confs[-1]) if path.endswith("/config") else []
+
+    api = Mock(get=get, delete=lambda path, **_: removed.append(path.rpartition("/")[2]))
+    monkeypatch.setattr(removal, "follow", Mock())
+    monkeypatch.setattr(removal, "Upid", Mock())
+    removal.remove(Node(folder=tmp_path, api=api, root=api, pace=Time().pace), pending_clone.save(tmp_path, CLONE))
+    assert removed == deleted

@@ -4,13 +4,15 @@ from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.applications import discovery, fetch, pull, recreation, saved_tags
-from nanny_ops.machine.procedure.downgrade import image_saving, ordered
+from nanny_ops.machine.procedure.downgrade import image_saving, images, ordered
 from nanny_ops.machine.procedure.downgrade.record import Record
+from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import ProjectWork
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -163,3 +165,39 @@ def test_a_pull_removes_only_the_saved_images_that_let_it_fit_and_names_them(
     assert fetcher.new(found.applications.projects[0].services[0], OTHER).why == why
     assert [tag.partition(":")[0] for tag in gone] == removed
     assert all(name in note for name, note in zip(removed, context.notes, strict=True))
+
+
+@pytest.mark.parametrize(
+    ("samples", "is_steady"),
+    [
+        pytest.param([{}, {}], True, id="runs"),
+        pytest.param([{"started": time} for time in range(4)], False, id="restarts between the samples"),
+        pytest.param([{}, {"started": 2}], True, id="steady after one restart"),
+        pytest.param([{}, {"health": "starting"}, {"health": "unhealthy"}], False, id="fails after its start"),
+        pytest.param([{}, {"state": "exited", "serves": True}], False, id="a service has ended"),
+        pytest.param([{}, {"state": "exited"}], True, id="a job has ended"),
+        pytest.param([{}, None], False, id="not listed"),
+    ],
+)
+def test_a_downgraded_container_has_recovered_only_if_it_works_without_a_restart(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, samples: list[dict | None], is_steady: bool
+) -> None:
+    def container(changes: dict) -> Container:
+        usual = {"state": "running", "health": "", "started": 1, "exit_status": 0, "serves": False}
+        return Mock(**usual | changes)
+
+    looks = (Mock(containers={} if one is None else {"web": container(one)}) for one in [*samples, *samples[-1:] * 3])
+    monkeypatch.setattr(images.look, "parse", lambda _: next(looks))
+    monkeypatch.setattr(images, "_troubled", lambda _: ["web"])
+    context = Play(tmp_path, Plan(downgrade=downgrade.Downgrade(packages=[APP]))).context()
+    assert (images.check_recovery(context) is None) is is_steady
+
+
+def test_no_image_goes_back_in_a_project_that_cannot_be_recreated(
+    guest: Guest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    services = [Service(name="web", image="app:latest", image_id=NEW)]
+    found = discovery.Found(Applications(projects=[Project(name="shop", services=services, why="drifted")]))
+    monkeypatch.setattr(discovery, "discover", lambda *_, **__: found)
+    with pytest.raises(StepFailed, match="cannot be recreated"):
+        guest.downgrade()

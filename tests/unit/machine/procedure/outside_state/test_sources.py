@@ -1,0 +1,35 @@
+"""A container is rolled back only while the sources of all its bind mounts are mounted as before."""
+
+from contextlib import nullcontext
+
+import pytest
+
+from nanny_ops.errors import ProxmoxError
+from nanny_ops.machine.procedure.outside_state import sources
+from tests.unit.machine.procedure.stage import ended
+
+pytestmark = pytest.mark.safeguard
+SHARE, ROOT = "/mnt/nas nfs4", "/ ext4"
+
+
+@pytest.mark.parametrize(
+    ("noted", "now", "is_mounted"),
+    [
+        (SHARE, SHARE, True),
+        (SHARE, ROOT, False),
+        (SHARE, None, False),
+        (sources.LOST + ROOT, SHARE, True),
+        (sources.LOST + ROOT, ROOT, False),
+        (sources.LOST + ROOT, None, False),
+    ],
+)
+def test_a_second_source_that_is_unmounted_or_does_not_answer_forbids_the_rollback(
+    monkeypatch: pytest.MonkeyPatch, noted: str, now: str | None, is_mounted: bool
+) -> None:
+    results = {
+        "/data": ended(0, f"1\n{ROOT}\n".encode()),
+        "/mnt/nas": ended(0, f"2\n{now}\n".encode()) if now else ended(1),
+    }
+    monkeypatch.setattr(sources, "run", lambda argv, **_: results[argv[-1]])
+    with nullcontext() if is_mounted else pytest.raises(ProxmoxError, match="/mnt/nas is not mounted"):
+        sources.check_mounted({"/data": ROOT, "/mnt/nas": noted})
