@@ -11,6 +11,7 @@
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a private directory and does not change the system. Excluded
 # packages are pinned in a temporary preferences file, not held, so a crash leaves nothing behind. Existing holds stay.
+# Nothing is installed from a source of a later release of the distribution.
 # Exit codes: 0 done, 2 wrong arguments, 3 another system, 4 done in part, 5 another program holds a lock, 6 dpkg was
 # interrupted before or dependencies are not met, 7 not enough disk space, 8 halted for --versions, 9 downgrade refused,
 # 100 apt-get failed; the list is always printed,
@@ -41,6 +42,7 @@ name_pattern='[a-z0-9][a-z0-9+.-]*\(:[a-z0-9-]*\)\{0,1\}'
 . "${0%/*}/apt_source.sh"
 . "${0%/*}/apt_index.sh"
 . "${0%/*}/apt_supply.sh"
+. "${0%/*}/apt_other_release.sh"
 . "${0%/*}/apt_cache.sh"
 . "${0%/*}/apt_state.sh"
 . "${0%/*}/apt_version.sh"
@@ -187,13 +189,15 @@ $dry_run || give_way /dev/null # the indexes need room too
 check_damage
 if $no_refresh; then use_present_indexes; else read_indexes; fi
 recall
+stay_on_release
 finish_repair
+[ -z "$release_unknown" ] || fail 100 "$release_unknown" # only now, since apt-get explains most causes better
 
 has_security=$(security_known)
 if $security_only && ! $has_security; then
     partly="${partly:+$partly; }no security repository is configured, so security updates cannot be identified"
 fi
-read_versions
+read_versions "$simulated_all" # else a repair may have changed the packages
 report_missing_repositories
 find_replacements
 # A full upgrade might remove packages to get around a barred version.

@@ -128,6 +128,7 @@ report_pending() {
     only_given=true limited=false
     for emptied in only names plan; do : >"$work/$emptied"; done
     if $dry_run; then link_indexes "$system_lists" "$private/lists"; fi
+    stay_on_release
     has_security=$(security_known)
     read_versions
     simulate_all

@@ -20,7 +20,7 @@ origins() {
 # answer: the system's last indexes still know what came from it.
 # shellcheck disable=SC2031 # another_plan changes view_lost for itself only
 policies() {
-    cat "$work/policy"
+    cat "${whole_policy:-$work/policy}" # the sources of another release tell the origin too
     if $view_lost; then
         set -- -o="Dir::State::lists=$system_lists" -o=Dir::Cache::pkgcache= -o=Dir::Cache::srcpkgcache=
         # shellcheck disable=SC2046 # names hold no blanks

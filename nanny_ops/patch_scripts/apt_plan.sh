@@ -198,6 +198,8 @@ may_remove() {
         why="they would remove $danger"
     elif $view_lost; then
         why="a repository could not be refreshed"
+    elif [ -n "${other_releases:-}" ] && ! offers_base_system; then
+        why="the sources of the installed release are missing"
     else
         return 0
     fi

@@ -81,6 +81,11 @@ repair_dependencies() { # unmet dependencies; on failure sets "broken" to the me
         planned=false broken="$1. 'apt-get --fix-broken install' would remove $danger; repair the dependencies by hand."
         return 1
     fi
+    # Without the packages of the other release, apt would remove all that depends on them.
+    if [ -n "${other_releases:-}" ] && grep -q '^Remv ' "$work/simulation"; then
+        planned=false broken="$1. The sources offer $other_releases, and a repair without that release would remove packages; repair the dependencies by hand."
+        return 1
+    fi
     echo "Unmet dependencies: $1. The repair: ${remedy:-nothing to install or remove}."
     if $dry_run; then
         simulated "$work/simulation" | awk -F '\t' '{ print ($3 == "" ? $1 "-" : $1 "=" $3) }' >"$work/solution"

@@ -12,7 +12,10 @@ supply() {
         function origin(    label) { label = value("l"); return sub(/^[^ ]+ /, "", label) && label == suite ? "" : value("o") }
         files && $1 == "release" && (file in about) { about[file] = origin() OFS value("n"); print "repository", about[file], uri, suite; next }
         /^[^ ]/ { files = 0; name = $1; sub(/:$/, "", name); next }
-        !files && /^ +-?[0-9]+ / && (source() in about) { print "offer", about[source()], name }' "$work/policy"
+        !files && /^ +-?[0-9]+ / && (source() in about) { print "offer", about[source()], name }' "${whole_policy:-$work/policy}"
+}
+offers_base_system() { # whether the sources in use do
+    (whole_policy='' && supply) | grep -q -E "^offer$tab.*$tab(base-files|libc6|dpkg)\$"
 }
 is_installed() { # extended regular expression for names
     cut -f 1 "$work/before" | grep -q -x -E "$1"
@@ -23,6 +26,10 @@ may_have_failed() { # extended regular expression for its address
 }
 lacks() { # name, sentence
     caution repository_missing "$1" '' "$2"
+}
+# A later release that has updates is reported by stay_on_release.
+lacks_own_release() { # codename that it has instead, name, sentence
+    case ", ${other_releases:-}, " in *", $1, "*) ;; *) lacks "$2" "$3" ;; esac
 }
 # The files whose sources have a suite of another release, after " in "; nothing if none is known.
 files_with() { # codename, extended regular expression for the address
@@ -37,7 +44,7 @@ check_product() { # name, its part of an address, packages that only its reposit
     if [ ! -s "$work/offers" ]; then
         lacks "$1" "No repository of $1 is enabled, so it gets no updates. $4"
     elif other=$(awk -F '\t' -v own="$codename" '$2 != "Proxmox" || $3 == "" || $3 == own || own == "" { exit 1 } NR == 1 { print $3 }' "$work/offers"); then
-        lacks "$1" "The repository of $1 is for $other, but this system runs $codename. Change its suite$(files_with "$other" "$2") to $codename."
+        lacks_own_release "$other" "$1" "The repository of $1 is for $other, but this system runs $codename. Change its suite$(files_with "$other" "$2") to $codename."
     fi
 }
 how_to_add() { # product in an address, page of its web interface
@@ -64,7 +71,7 @@ check_distribution() { # origin
         fi
     elif other=$(awk -F '\t' -v own="$codename" '$3 == "" || index($5, $3) != 1 || index($3, own) == 1 { exit 1 } NR == 1 { print $3 }' "$work/offers"); then
         other=${other%%-*}
-        lacks "$1" "The repositories of $1 are for $other, but this system runs $codename. Change their suites$(files_with "$other" .) to $codename."
+        lacks_own_release "$other" "$1" "The repositories of $1 are for $other, but this system runs $codename. Change their suites$(files_with "$other" .) to $codename."
     elif ! $has_security; then
         check_security "$1"
     fi

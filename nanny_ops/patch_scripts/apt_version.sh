@@ -11,9 +11,8 @@ can_rate=true
 # preferences keep away. Suites that have a lower priority as a whole, such as backports, offer no updates; the
 # security suite of this release always does, and so does a vendor's repository for a package that no other one has.
 # The last field is "outranked" if the candidate has a higher priority.
-read_versions() {
-    # shellcheck disable=SC2046 # names hold no blanks
-    { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors" ||
+read_versions() { # true if $work/policy is current, where it exists
+    { ${1:-false} && [ -s "$work/policy" ]; } || read_policy ||
         partly="${partly:+$partly; }apt-cache cannot list versions, so security updates may be missed$(describe_cause "$work/errors")"
     awk -v OFS='\t' -v classified="$has_security" -v advised="$fixes," -v codenames="$(release VERSION_CODENAME) $(release UBUNTU_CODENAME)" '
         function source(    line) { line = $0; sub(/^ *-?[0-9]+ /, "", line); return line }
@@ -57,6 +56,10 @@ read_versions() {
         }
         END { close_package() }' "$work/policy" | awk -F '\t' '$2 "" != $3 ""' >"$work/versions"
 }
+read_policy() { # of the repositories and all installed packages, to $work/policy
+    # shellcheck disable=SC2046 # names hold no blanks
+    { policy && policy $(cut -f 1 "$work/before"); } >"$work/policy" 2>"$work/errors"
+}
 policy() { # packages; without any, the repositories
     remembered apt-cache -c "$work/plain.conf" -o="$every_phase" policy "$@" </dev/null
 }
@@ -73,7 +76,7 @@ function security(name, version, from) {
 }
 '
 security_known() {
-    if [ -n "$(find "$lists" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then
+    if [ -n "$(find "${own_lists:-$lists}" -maxdepth 1 -name '*Release' -exec grep -l -i -E '^(Suite|Codename|Label): .*-security' {} + 2>/dev/null)" ]; then
         echo true
     else
         echo false

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.lab.guests.demo_guest import repository_in
+from nanny_ops.lab.images.apt_repository import SUITES, AptRepository
 from nanny_ops.lab.images.image import lay_image, lift_image
 from nanny_ops.patch_scripts.assembled import assembled
 from tests.integration.debian_root import RELEASES, Root, image_of
@@ -15,7 +17,7 @@ DEBIANS = [name if name == "bookworm" else pytest.param(name, marks=pytest.mark.
 
 
 @pytest.fixture(params=DEBIANS)
-def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
+def root(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Root]:
     """Debian 12, and as repeats the other Debians."""
     need_real_containers()
     place = tmp_path / "root"
@@ -25,6 +27,11 @@ def root(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Root]:
         (place / "root/apt.sh").write_bytes(assembled("apt.sh"))
         (place / "busybox").write_bytes(Path("/usr/bin/busybox").read_bytes())
         (place / "busybox").chmod(0o755)
+        if request.param == "bullseye":  # a patch would take nothing from the demo's repository, which is for Debian 12
+            for suite, (label, codename, pool) in SUITES.items():
+                monkeypatch.setitem(SUITES, suite, (label, codename.replace("bookworm", "bullseye"), pool))
+            AptRepository(repository_in(place)).publish()
+            assert one.run("rm /var/lib/apt/lists/*_* && apt-get update").exit_code == 0
         yield one
     finally:
         lift_image(place)

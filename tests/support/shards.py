@@ -119,6 +119,7 @@ SHARDS = (
         "apt",
         files=(
             *_tests("integration", "apt_cache", "apt_left", "apt_own_upgrade", "apt_releases", "apt_versions"),
+            *_tests("integration", "apt_other_release"),
             "tests/unit/patch_scripts/test_apt_replacement.py",
         ),
         repeats=_tests("integration", "apt_faults", "apt_stops"),
