@@ -360,3 +360,14 @@ def test_a_storage_server_is_not_shut_down_during_a_backup(tmp_path: Path, monke
     result = stage.execute()
     assert (result.outcome, stage.begun) == (("blocked", False) if end else ("ok", True))
     assert end is None or result.end == end
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("order", [{"force": True}, {"after_patch": True}], ids=["forced", "after a patch"])
+@pytest.mark.parametrize("backup", ["", "A backup is writing."])
+def test_no_kind_of_reboot_interrupts_a_backup_to_the_guest(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, order: dict[str, Any], backup: str
+) -> None:
+    monkeypatch.setattr(storage_server, "running_backup", lambda *_: backup)
+    stage = Stage(tmp_path, job=replace(GUEST, served_storages=["pbs"], **order))
+    assert (stage.execute().outcome == "blocked", stage.begun) == (bool(backup), not backup)

@@ -1,10 +1,13 @@
 """The orders that get no clone; test_steps.py has the guests that get none."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from nanny_ops.errors import ProxmoxError
 from nanny_ops.machine.procedure.step_error import StepFailed
 from nanny_ops.machine.rehearsal import admission
 from nanny_ops.protocol.application import ImagePlan
@@ -21,3 +24,32 @@ def test_neither_a_machine_nor_an_update_of_images_is_rehearsed(tmp_path: Path, 
     context.job = replace(context.job, **change)
     with pytest.raises(StepFailed, match="not rehearsed"):
         admission.check_order(context)
+
+
+GIB = 1 << 30
+CONF = {"unprivileged": 1, "rootfs": "thin:vm-101-disk-0,size=60G"}
+THIN = {"type": "lvmthin", "avail": 100 * GIB, "total": 200 * GIB}
+MEMORY = {"memory": {"available": 4 * GIB}}
+
+
+@pytest.mark.parametrize(
+    ("conf", "storage", "node", "refusal"),
+    [
+        ({}, THIN, MEMORY, ""),
+        ({"mp0": "thin:vm-101-disk-1,size=60G"}, THIN, MEMORY, "Storage thin has"),
+        ({"mp0": "thin:vm-101-disk-1"}, THIN, MEMORY, "has no size"),
+        ({"mp0": "/tank,mp=/srv"}, THIN, MEMORY, "cannot be cloned"),
+        ({"memory": 4096}, THIN, MEMORY, "of memory left"),
+        ({}, {"type": "lvmthin"}, MEMORY, "Storage thin has 0 MiB"),
+        ({}, THIN | {"type": "dir"}, MEMORY, "has the type dir"),
+        ({}, ProxmoxError("got timeout"), MEMORY, "is unknown"),
+        ({}, THIN, {}, "of memory left"),
+    ],
+)
+def test_a_clone_needs_known_room_for_all_its_disks_and_its_memory(
+    monkeypatch: pytest.MonkeyPatch, conf: dict, storage: object, node: dict, refusal: str
+) -> None:
+    monkeypatch.setattr(admission, "_lacking_privileges", lambda _: [])
+    pve = Mock(**{"api.get.side_effect": [storage, node]})
+    with pytest.raises(StepFailed, match=refusal) if refusal else nullcontext():
+        admission.check_guest(pve, CONF | conf)

@@ -140,3 +140,8 @@ def test_the_node_reads_a_file_below_nested_mounts_from_the_inner_mount(monkeypa
     mounts = [BindMount("/tank", "/srv", is_writable=True), BindMount("/fast", "/srv/db", is_writable=True)]
     files.stamps_on_node(mounts, ["/srv/db/app.db", "/srv/dbx"])
     assert run.call_args.args[0][-2:] == ["/fast/app.db", "/tank/dbx"]
+
+
+def test_an_incomplete_answer_makes_every_file_unreadable(guest: Guest) -> None:
+    guest.failure = ended(0, f"{STAMP}\n".encode())
+    assert files.stamps_in_guest(guest.context.target, [DATABASE, WAL]) == dict.fromkeys([DATABASE, WAL], "?")
