@@ -14,6 +14,9 @@ REPOSITORIES = {
     "backports": "o=Debian Backports,a=oldstable-backports,n=bookworm-backports,l=Debian Backports",
     "trixie": "v=13.1,o=Debian,a=stable,n=trixie,l=Debian",
     "pgdg": "o=apt.postgresql.org,a=bookworm-pgdg,n=bookworm-pgdg,l=PostgreSQL for Debian/Ubuntu repository",
+    "bare": "",
+    "lookalike": "o=Debian Multimedia,a=oldstable,n=bookworm",
+    "nameless": "o=Debian,a=stable",
     "jammy": "v=22.04,o=Ubuntu,a=jammy,n=jammy,l=Ubuntu",
     "jammy-security": "v=22.04,o=Ubuntu,a=jammy-security,n=jammy,l=Ubuntu",
     "jammy-backports": "v=22.04,o=Ubuntu,a=jammy-backports,n=jammy,l=Ubuntu",
@@ -50,7 +53,8 @@ def origins(awk: Path, work: Path, cases: dict[str, str], number: str, codename:
 
     policy, plan = ["Package files:", " 100 /var/lib/dpkg/status", "     release a=now"], []
     for name, release in REPOSITORIES.items():
-        policy += [f" {index(name)}", f"     release {release},c=main,b=amd64", "     origin mirror.example"]
+        described = [f"     release {release},c=main,b=amd64"] if release else []
+        policy += [f" {index(name)}", *described, "     origin mirror.example"]
     for count, case in enumerate(cases):
         table = [entry.split() for entry in case.split(", ")]
         new, old = table[0][0], table[1][0]
@@ -78,3 +82,17 @@ def test_origins_of_updates_on_ubuntu(awk: Path, tmp_path: Path) -> None:
 def test_no_update_of_debian_testing_is_within_a_stable_release(awk: Path, tmp_path: Path) -> None:
     cases = {"8.0-1 trixie, 7.0-1 trixie": "unknown"}
     assert origins(awk, tmp_path, cases, "", "trixie") == cases
+
+
+def test_an_update_of_unknown_origin_does_not_count_as_the_distributions(awk: Path, tmp_path: Path) -> None:
+    cases = {
+        "15.20-0+deb12u1, 15.18-0+deb12u1 main": "unknown",
+        "15.20-0+deb12u1 bare, 15.18-0+deb12u1 main": "vendor",
+        "15.20-0+deb12u1 lookalike, 15.18-0+deb12u1 main": "vendor",
+        "15.20-0+deb12u1 nameless, 15.18-0+deb12u1 main": "unknown",
+        "15.20-0+deb12u1 security, 15.18-0+deb12u1 trixie": "other_release",
+        "15.20-1 security, 15.18-1": "unknown",
+        "15.20-0+deb12u1 security, 15.18-0ppa1, 15.17-1 main": "unknown",
+        "15.20-0+deb12u1 security, 15.18-1.pgdg120+1, 15.17-1.pgdg120+1 pgdg": "unknown",
+    }
+    assert origins(awk, tmp_path, cases, "12", "bookworm") == cases

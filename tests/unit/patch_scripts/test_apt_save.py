@@ -144,3 +144,27 @@ def test_a_dry_run_leaves_the_folder_in_which_a_patch_may_be_packing(system: Sys
     (system.saved / ".new").mkdir(parents=True)
     loop = "for dry_run in true false; do expire_saved; echo $dry_run $(ls -A $saved_packages); done"
     assert system.run(loop) == ["true .new", "false"]
+
+
+def test_unknown_free_space_removes_no_saved_package_and_saves_none(system: System) -> None:
+    system.install("app", "2")
+    system.save("old", "1")
+    unreadable = "df() { return 1; }"
+    system.run(f"{unreadable}; give_way /dev/null")
+    assert save(system, "app", unreadable) == {"app": "no_room"}
+    assert system.files() == ["old_1"]
+
+
+def test_a_saved_file_without_its_checksum_is_not_intact(system: System) -> None:
+    system.save("app", "2")
+    assert system.run("intact_file app 2")
+    (system.saved / "app_2/app_2.deb.sha256").unlink()
+    assert system.run("intact_file app 2 || :") == []
+
+
+def test_the_packages_of_a_replacement_are_saved_together_or_not_at_all(system: System) -> None:
+    system.install("app", "2")
+    system.install("codec", "2", state="install ok unpacked")
+    together = "replaced_together() { printf '%s\\tapp\\n' app codec; }"
+    assert save(system, "app codec", f"dry_run=true; {together}") == {"app": "unfinished", "codec": "unfinished"}
+    assert save(system, "app codec", "dry_run=true") == {"app": "", "codec": "unfinished"}
