@@ -8,16 +8,21 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlalchemy import insert
+from sqlalchemy import insert, update
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.db.database import Database, Tx, sqlite_url
 from nanny_ops.control.db.tables.account import runtime_settings
+from nanny_ops.control.db.tables.rollout import rollout_targets
 from nanny_ops.control.fleet.store import patch_status_store, snapshot_store, storage_store
+from nanny_ops.control.maintenance import own_snapshots
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.orders.store.order_store import NEVER, StoredOrder
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.failure.target_damage import Damage
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.schedules import preview as schedule_preview
@@ -27,6 +32,7 @@ from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
 from nanny_ops.protocol.drain import ClusterReading, DrainDisk
 from nanny_ops.protocol.logic import careful
+from nanny_ops.protocol.maintenance import GuestPlacement
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.regression import Regression, SuspectedUpdate
@@ -35,6 +41,7 @@ from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
+from tests.unit.control.maintenance.stored_step import at_step
 from tests.unit.control.rollouts.site import WATCHED, watch_all
 from tests.unit.control.schedules.site import ScheduledFleet, schedule_request, window_request
 from tests.unit.control.sqlite_store import NOW, with_store
@@ -288,3 +295,100 @@ def test_schedules_that_do_not_clash_get_no_warning(week: Week, terms: dict[str,
 @pytest.mark.parametrize(("given", "removes"), [({}, True), ({"remove_snapshots": False}, False)])
 def test_careful_schedule_removes_snapshots_unless_told_not_to(given: dict[str, bool], removes: bool) -> None:
     assert careful.schedule({"maintenance": given})["maintenance"] == {"remove_snapshots": removes}
+
+
+EARLIER = "nanny-earlier"
+OF_WEB1: dict[str, Any] = {"team_id": TEAM, "scope": "main", "target": "lxc:100", "vmid": 100, "agent_id": "pve1"}
+OF_WEB1 |= {"kind": "snapshot", "state": "kept", "expires_at": NEVER}
+HEALTHY: dict[str, Any] = {"watch": {"result": "healthy"}}
+
+
+def store_snapshots(week: Week, *, report: dict[str, Any] | None = None, **patch: Any) -> None:
+    """Store two good patches of web1 with their snapshots; the arguments describe the later patch."""
+
+    def write(tx: Tx) -> None:
+        for name, fields, body in ((SNAPSHOT, patch, report), (EARLIER, {}, None)):
+            at = NOW - timedelta(hours=name == EARLIER)
+            order = StoredOrder(name, TEAM, "pve1", "patch", "completed", "lxc:100", PROTECTED, "u", at, at, at)
+            order_store.add(tx, order := replace(order, vmid=100, **fields))
+            patch_store.add_report(tx, order, body or {})
+            row = {"id": name, "name": name, "operation_id": name, "state_at": at, "created_at": at, "made_at": at}
+            snapshot_store.put(tx, snapshot_store.Snapshot(**OF_WEB1, **row), known=False)
+        patch_status_store.put(tx, patch_status_store.Upkeep(scope="main", target="lxc:100", team_id=TEAM))
+
+    week.database.write_now(write)
+
+
+def with_later_row(**fields: Any) -> Callable[[Tx], None]:
+    return lambda tx: snapshot_store.put(tx, replace(snapshot_store.find(tx, SNAPSHOT, [TEAM]), **fields), known=True)
+
+
+def may_remove(week: Week, *others: str) -> bool:
+    """Return whether a plan would remove the snapshots of web1, and check that the order follows the same rules."""
+    names = [EARLIER, SNAPSHOT, *others]
+    placement = GuestPlacement(vmid=100, kind="lxc", name="web1", method="restart", snapshots_to_remove=names)
+    week.set_disk(names)
+    chosen = at_step(week, lambda run, node: own_snapshots.choose(run, node, week.cluster.read("pve1")))
+    order = at_step(week, lambda run, node: own_snapshots.draft(run, node, placement, NEVER))
+    assert (order is not None) is (100 in chosen.removable)
+    return order is not None
+
+
+@pytest.mark.safeguard
+def test_no_snapshot_is_removed_if_a_further_one_is_not_from_a_known_patch(week: Week) -> None:
+    store_snapshots(week)
+    assert may_remove(week)
+    assert not may_remove(week, "mine")
+    assert not may_remove(week, "nanny-strange")
+
+
+@pytest.mark.safeguard
+def test_no_snapshot_is_removed_while_the_guest_may_need_it_or_removals_are_off(week: Week) -> None:
+    store_snapshots(week)
+    for change, is_removed in (
+        (with_history(damage=Damage(order_id="p", text="nginx is down.")), False),
+        (with_regression(is_weak=True), False),
+        (with_history(has_failed=True, is_half_installed=True), False),
+        (with_history(), True),
+        (switch_off, False),
+    ):
+        week.database.write_now(change)
+        assert may_remove(week) is is_removed
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("report", "repaired_after_days", "is_removed"),
+    [
+        ({}, -7, False),
+        ({}, 1, True),
+        (HEALTHY, -7, True),
+        ({"watch": {"result": "degraded"}}, -7, False),
+        (HEALTHY | {"interrupted": {"what": "libc6", "repaired": False}}, -7, False),
+    ],
+)
+def test_no_snapshot_is_removed_after_a_failed_patch_until_the_guest_was_found_healthy(
+    week: Week, report: dict[str, Any], repaired_after_days: int, is_removed: bool
+) -> None:
+    store_snapshots(week, report=report)
+    week.database.write_now(with_later_row(expires_at=None))
+    week.database.write_now(with_history(has_failed=True, restored_at=NOW + timedelta(days=repaired_after_days)))
+    assert may_remove(week) is is_removed
+
+
+@pytest.mark.safeguard
+def test_the_snapshot_of_a_release_upgrade_is_removed_only_after_its_rollback(week: Week) -> None:
+    store_snapshots(week, request=PROTECTED | {"release_upgrade": {"to": "13"}})
+    assert not may_remove(week)
+    week.database.write_now(with_later_row(state="rolled_back"))
+    assert may_remove(week)
+
+
+@pytest.mark.safeguard
+def test_no_snapshot_is_removed_while_its_rollout_has_yet_to_finish_with_the_guest(week: Week) -> None:
+    store_snapshots(week, parent_id=week.start(all=False, select={"vmids": [100]}, policy=PROTECTED))
+    for state, is_removed in (("pending", False), ("running", False), ("succeeded", True)):
+        week.database.write_now(
+            lambda tx, state=state: tx.connection.execute(update(rollout_targets), {"state": state})
+        )
+        assert may_remove(week) is is_removed
