@@ -75,3 +75,13 @@ def test_surplus_lists_only_the_oldest_own_backups(tmp_path: Path) -> None:
         (tmp_path / name).touch()
     assert [path.name for path in surplus(tmp_path, 3)] == names[:1]
     assert surplus(tmp_path, 4) == []
+
+
+@pytest.mark.safeguard
+def test_unpack_rejects_a_backup_that_lacks_a_file_of_its_manifest(packed: Path, tmp_path: Path) -> None:
+    unpack(packed, tmp_path / "out")
+    (tmp_path / "out/nanny-ops.db").unlink()
+    with tarfile.open(tmp_path / "less.tar.gz", "w:gz") as tar:
+        tar.add(tmp_path / "out", arcname=".")
+    with pytest.raises(SettingsError, match=r"nanny-ops\.db"):
+        unpack(tmp_path / "less.tar.gz", tmp_path / "less")

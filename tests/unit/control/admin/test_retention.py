@@ -182,3 +182,11 @@ def test_young_operations_are_not_read_to_find_the_old(attic: Attic) -> None:
     before = ended - TICK
     assert attic.database.read_now(lambda tx: retention_store.old(tx, before, ended, 100)) == ["old"]
     assert cost_of(attic.database, lambda tx: retention_store.old(tx, before, ended, 100)).steps < 500
+
+
+@pytest.mark.safeguard
+def test_an_old_order_stays_while_another_order_of_its_parent_is_recent(attic: Attic) -> None:
+    for key, parent, days in (("a", "whole", 800), ("b", "partly", 800), ("c", "partly", 5)):
+        attic.add(key, days, parent_id=parent)
+    attic.prune()
+    assert attic.left() == {"b", "c"}

@@ -13,6 +13,7 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.fleet.store import patch_status_store, storage_store
 from nanny_ops.control.fleet.store.evidence_store import APPLIANCE
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
+from nanny_ops.control.gate import kind as gate_kind
 from nanny_ops.control.gate.kind import KIND
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -160,3 +161,67 @@ def test_a_patch_begins_on_an_agent_that_knows_no_release_upgrade(site: Site) ->
     site.order("app")
     site.run(1)
     assert site.begun() == ["app"]
+
+
+def changed(order: StoredOrder, parent_id: str | None = None, **terms: Any) -> StoredOrder:
+    return replace(order, parent_id=parent_id, request=order.request | terms)
+
+
+DOWNGRADE = {"downgrade": {"packages": ["openssl"]}}
+
+
+@pytest.mark.parametrize(
+    ("terms", "policy"),
+    [
+        (DOWNGRADE, {"downgrades": False}),
+        ({"release_upgrade": {"to": "13"}}, {"operations": ["patch"]}),
+        ({"clone_only": True}, {"rehearsals": False}),
+    ],
+)
+def test_each_special_patch_that_follows_its_guest_needs_its_permission_on_the_new_node(
+    site: Site, terms: dict, policy: dict
+) -> None:
+    def follow(order: StoredOrder) -> None:
+        site.database.write_now(lambda tx: KIND.for_agent(tx, order, agent_store.find(tx, "pve1"), site.now))
+
+    order = site.order("app")
+    follow(changed(order, **terms))
+    set_policy(site, **policy)
+    follow(order)
+    with pytest.raises(Conflict, match="local policy"):
+        follow(changed(order, **terms))
+
+
+@pytest.mark.parametrize("parent_id", [None, "rollout-1"])
+@pytest.mark.parametrize("terms", [DOWNGRADE, {"served_storages": ["pbs"]}])
+def test_an_agent_that_would_ignore_a_limit_of_its_order_gets_no_lease(
+    site: Site, terms: dict, parent_id: str | None
+) -> None:
+    order = changed(site.order("app"), parent_id, **terms)
+
+    def refusal() -> str:
+        return site.database.write_now(lambda tx: KIND.on_lease(tx, order, site.now, amends=True))[1]
+
+    assert not refusal()
+    site.database.write_now(lambda tx: agent_store.change(tx, "pve1", features=["patch"]))
+    assert refusal()
+
+
+def test_a_new_hold_and_a_new_exclusion_bind_the_waiting_patch_of_a_rollout(site: Site) -> None:
+    order = changed(site.order("app"), "rollout-1")
+    site.call(hold_admin.add, ExceptionRequest(package="openssl", scope="fleet", reason="Not yet."))
+    leased, _ = site.database.write_now(lambda tx: KIND.on_lease(tx, order, site.now, amends=True))
+    assert leased.request_as(PatchSpec).excluded == ["openssl"]
+    with pytest.raises(Conflict, match="held back"):
+        site.order("app", include_held=["openssl"])
+    assert site.database.write_now(lambda tx: gate_kind.KIND.divert(tx, order, site.now)) is None
+    site.report("app", tags="no-patch")
+    assert site.database.write_now(lambda tx: gate_kind.KIND.divert(tx, order, site.now)).outcome == "cancelled"
+
+
+@pytest.mark.parametrize(("parent_id", "waits"), [("downgrade-1", True), ("rollout-1", False)])
+def test_the_step_of_a_downgrade_asks_the_gate_itself(site: Site, parent_id: str, waits: bool) -> None:
+    order = changed(site.order("app"), parent_id, **DOWNGRADE)
+    site.maintain("running", 600)
+    _, reason = site.database.write_now(lambda tx: gate_kind.KIND.on_start_request(tx, order, site.now))
+    assert bool(reason) is waits

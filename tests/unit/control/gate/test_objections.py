@@ -1,6 +1,7 @@
 """Each state of the fleet raises its own objection, and no other."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -14,6 +15,7 @@ from nanny_ops.control.gate.availability import Availability
 from nanny_ops.control.gate.patch_gate import PatchGate
 from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.gate.store import REPAIR
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
 from nanny_ops.control.patching.failure.target_damage import Damage
@@ -183,3 +185,71 @@ def test_each_earlier_failure_of_a_guest_or_its_partner_has_its_rule(
     site.pair()
     found = about(site, "app", lambda fleet, app: list(earlier_failures.objections(fleet, histories, app, ordered_at)))
     assert [objection.rule for objection in found] == expected
+
+
+def test_a_paused_partner_counts_as_down_and_a_guest_in_an_unknown_state_waits_for_its_partner(site: Site) -> None:
+    site.pair()
+    site.report("other", status="paused")
+    assert rules(site) == [Rule.PARTNER_DOWN]
+    site.report("app", status="unknown")
+    assert Rule.PARTNER_DOWN in rules(site)
+
+
+def test_a_guest_waits_until_its_rebooted_node_has_been_checked(site: Site) -> None:
+    assert rules(site, pve1="probe") == [Rule.NODE_BUSY]
+
+
+def test_a_node_reboot_waits_for_the_partners_of_each_guest_that_may_run_on_it(site: Site) -> None:
+    site.pair()
+    site.report("other", status="stopped")
+    assert Rule.PARTNER_DOWN not in rules(site, "pve1")
+    for status, waits in (("running", True), ("unknown", True), ("stopped", False)):
+        site.report("app", status=status)
+        assert (Rule.PARTNER_DOWN in rules(site, "pve1", "reboot")) is waits
+    assert Rule.TARGET_BUSY in rules(site, "pve1", "reboot", app="reboot")
+
+
+def test_a_node_with_a_name_server_reboots_only_while_no_other_target_is_patched(site: Site) -> None:
+    site.report("app", body={"addresses": ["192.0.2.53"]})
+    site.report("other", body={"nameserver": "192.0.2.53"})
+    assert Rule.SHARED_SERVER in rules(site, "pve1", "reboot", other="patch")
+    assert Rule.SHARED_SERVER not in rules(site, "pve1", other="patch")
+
+
+def test_a_node_reboot_takes_turns_with_the_servers_and_clients_of_its_guests(site: Site) -> None:
+    def objections(step: str) -> list[Rule]:
+        def ask(fleet: Availability, node: Candidate) -> list[Rule]:
+            fleet.dependencies.related = lambda place: {OTHER} if place == APP else set()
+            fleet.reserve(OTHER, "patch")
+            return [objection.rule for objection in fleet.objections(node, step)]
+
+        return about(site, "pve1", ask)
+
+    assert Rule.DEPENDENCY_BUSY in objections("reboot")
+    assert objections("patch") == []
+
+
+@pytest.mark.parametrize(("last_seen", "expected"), [({}, []), ({"last_seen": None}, [Rule.QUORUM])])
+def test_a_node_whose_agent_has_never_reported_has_no_vote(site: Site, last_seen: dict, expected: list[Rule]) -> None:
+    site.add_cluster("far", ["far1", "far2", "far3"], {})
+    site.database.write_now(lambda tx: agent_store.change(tx, "far3", status="active", **last_seen))
+    assert rules(site, "far1", "reboot") == expected
+
+
+@pytest.mark.parametrize(
+    ("kind", "terms", "expected"),
+    [
+        ("patch", {"mode": "dry-run"}, []),
+        ("patch", {"mode": "apply"}, [Rule.PARTNER_BUSY]),
+        ("reboot", {}, [Rule.PARTNER_BUSY]),
+        ("rollback", {}, [Rule.PARTNER_BUSY]),
+    ],
+)
+def test_each_kind_of_order_that_changes_a_partner_is_waited_for(
+    site: Site, kind: str, terms: dict, expected: list[Rule]
+) -> None:
+    site.pair()
+    at, until = site.now, site.now + timedelta(hours=1)
+    order = order_store.StoredOrder("o", TEAM, "pve2", kind, "running", "lxc:101", terms, "u", at, at, until, vmid=101)
+    site.database.write_now(lambda tx: order_store.add(tx, replace(order, held_until=until)))
+    assert rules(site) == expected

@@ -8,6 +8,7 @@ import pytest
 
 from nanny_ops.control.accounts.principal import HostAgent, Person
 from nanny_ops.control.activity import store as activity_store
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store, policy_store
 from nanny_ops.control.db.database import Database
 from nanny_ops.control.fleet import snapshot
@@ -361,3 +362,53 @@ def test_the_sweep_keeps_the_snapshot_of_an_unreported_guest_and_goes_on(bare: S
     placed = bare.write(lambda tx: prune.sweep(tx, bare.now, window_of=lambda *_: (NEVER, NEVER)))
     assert [one.vmid for one in placed] == [100]
     assert "No agent has reported guest 999" in bare.one(vmid=999).why
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("protection", [{}, {"kind": "backup", "name": "local:backup/1"}], ids=["snapshot", "backup"])
+def test_a_way_back_stays_while_its_ended_patch_still_holds_the_guest(bare: Site, protection: dict) -> None:
+    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
+    patch = bare.patch(told=bare.report(**protection))
+    bare.wait(hours=73)
+    bare.write(lambda tx: order_store.change(tx, patch, held_until=bare.now + timedelta(hours=1)))
+    assert bare.write(lambda tx: prune.sweep(tx, bare.now)) == []
+    bare.wait(days=2)
+    assert len(bare.write(lambda tx: prune.sweep(tx, bare.now))) == 1
+
+
+@pytest.mark.safeguard
+def test_a_request_to_remove_snapshots_removes_no_backup(bare: Site) -> None:
+    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
+    bare.patch(told=bare.report(kind="backup", name="local:backup/1"))
+    bare.patch(told=bare.report(name="nanny-2"))
+    assert going(order(bare, keep=0)) == {"lxc:100": ["nanny-2"]}
+
+
+@pytest.mark.safeguard
+def test_the_same_vmid_in_another_cluster_displaces_no_snapshot(bare: Site) -> None:
+    bare.patch()
+    (row,) = bare.write(lambda tx: snapshot_store.of_guests(tx, "c1", [100]))
+    bare.wait(hours=1)
+    twin = replace(row, id="twin", scope="c2", made_at=bare.now, created_at=bare.now)
+    bare.write(lambda tx: snapshot_store.put(tx, twin, known=False))
+    assert going(order(bare, keep=1)) == {}
+
+
+@pytest.mark.safeguard
+def test_a_removal_obeys_the_policy_for_its_guest_on_the_node_that_has_it_now(bare: Site) -> None:
+    bare.patch(100)
+    bare.patch(101)
+    rules = PolicyReport(file="/policy.toml", read_only=["100"])
+    bare.write(lambda tx: policies.ingest(tx, A1, rules, bare.now))
+    assert [(one.target, one.agent_id) for one in order(bare, keep=0).orders] == [("lxc:101", "a2")]
+
+
+@pytest.mark.safeguard
+def test_a_removal_with_a_backup_does_not_follow_its_guest_to_an_agent_that_removes_only_snapshots(bare: Site) -> None:
+    bare.write(lambda tx: agent_store.change(tx, "a1", features=[PRUNE, PRUNE_BACKUPS]))
+    bare.patch(told=bare.report(kind="backup", name="local:backup/1"))
+    bare.patch()
+    bare.wait(hours=73)
+    (placed,) = bare.write(lambda tx: prune.sweep(tx, bare.now))
+    with pytest.raises(Conflict, match="cannot remove backups"):
+        bare.write(lambda tx: prune.KIND.for_agent(tx, placed, agent_store.find(tx, "a2"), bare.now))

@@ -10,9 +10,12 @@ from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database
+from nanny_ops.control.fleet import own_machine
+from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders import leases, order_service
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import prune, rollback
+from nanny_ops.control.patching.store import patch_store
 from nanny_ops.errors import Conflict
 from nanny_ops.machine.trust.policy import Policy, report
 from nanny_ops.protocol.agents.feature import ANNOUNCED
@@ -112,3 +115,46 @@ def test_no_rollback_is_ordered_that_the_node_would_refuse(site: Site, rules: di
     site.write(lambda tx: policies.ingest(tx, agent, reported, site.now))
     with nullcontext() if is_allowed else pytest.raises(Conflict, match="local policy"):
         order(site)
+
+
+def draft_automatic(site: Site) -> dict[str, Any]:
+    """Return the spec of the rollback that a rollout would order."""
+    request = rollback.AutomaticRollback(agent_id="a1", vmid="100", snapshot="nanny-1", patch_id="patch-1")
+    return site.write(lambda tx: rollback.KIND.draft(tx, PERSON, agent_store.find(tx, "a1"), request, site.now)).spec
+
+
+def test_an_automatic_rollback_takes_turns_with_a_removal_but_does_not_repeat_a_rollback(site: Site) -> None:
+    (removal,) = remove_all(site)
+    assert draft_automatic(site)
+    site.write(lambda tx: order_service.cancel(tx, PERSON, removal, site.now))
+    with pytest.raises(Conflict, match=order(site).id):
+        draft_automatic(site)
+
+
+def test_no_rollback_of_either_kind_is_ordered_for_the_guest_of_the_control_plane(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(own_machine, "guests", lambda tx, *_: [proxmox_store.known_guest(tx, "c1", 100)])
+    for ask in (order, draft_automatic):
+        with pytest.raises(Conflict, match="control plane runs"):
+            ask(site)
+
+
+def test_the_policy_also_binds_an_automatic_rollback_and_one_that_follows_its_guest(site: Site) -> None:
+    placed = order(site)
+    site.write(lambda tx: order_service.cancel(tx, PERSON, placed.id, site.now))
+    agent, reported = HostAgent("a1", TEAM, "pve1"), report(Policy(read_only={"100"}), "policy.toml")
+    site.write(lambda tx: policies.ingest(tx, agent, reported, site.now))
+    with pytest.raises(Conflict, match="local policy"):
+        draft_automatic(site)
+    with pytest.raises(Conflict, match="local policy"):
+        site.write(lambda tx: rollback.KIND.for_agent(tx, placed, agent_store.find(tx, "a1"), site.now))
+
+
+@pytest.mark.parametrize("files", [[], ["/srv/data/app.db"]])
+def test_an_automatic_rollback_guards_outside_data_though_the_patch_has_seen_no_change(
+    site: Site, files: list[str]
+) -> None:
+    patch = site.operation("patch-1")
+    site.write(lambda tx: patch_store.add_report(tx, patch, {"outside_state": {"files": files}}))
+    assert draft_automatic(site).get("guards_state", False) is bool(files)

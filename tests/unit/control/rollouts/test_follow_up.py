@@ -7,6 +7,7 @@ import pytest
 
 from nanny_ops.control.patching import reboot
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.rollouts import follow_up, verification
 from nanny_ops.control.rollouts.store.target_orders import TargetOrders
 from nanny_ops.protocol.patch_report import Interrupted, Protection, Watch
 from nanny_ops.protocol.text.clock import stamp
@@ -14,6 +15,7 @@ from tests.fakes.simulated_fleet import Machine, SimulatedFleet
 from tests.support.overview import overview_of
 from tests.unit.control.batch_site import TEAM
 from tests.unit.control.rollouts.site import BROKEN, GUESTS, HEALTHY, ONE_BY_ONE, WATCHED, codes, watch_all
+from tests.unit.control.rollouts.stored_run import Orders, target
 
 TERMS: dict[str, Any] = {"policy": WATCHED, "select": {"names": ["db"]}, "halt_on": "verdict"}
 NO_NETWORK = ("script_failed", "no_network")
@@ -342,3 +344,37 @@ def test_the_next_guest_does_not_wait_for_a_rollback_within_the_budget(sim: Simu
     sim.run(160)
     assert sim.begun("rollback") == ["db"]
     assert sim.begun() == ["db", "wiki"]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("rule", "report", "step"),
+    [
+        ("if-required", {"reboot_required": True}, "reboot"),
+        ("if-required", {"reboot_required": None}, "ended"),
+        ("always", {}, "reboot"),
+        ("always", {"interrupted": Interrupted(what="grub-pc", repaired=True)}, "reboot"),
+        ("always", {"interrupted": Interrupted(what="grub-pc", repaired=False)}, "ended"),
+        ("always", {"watch": Watch(result="healthy", jobs=["dump.service"])}, "ended"),
+    ],
+)
+def test_a_patched_guest_is_rebooted_only_if_that_is_wanted_and_safe(
+    orders: Orders, monkeypatch: pytest.MonkeyPatch, rule: str, report: dict[str, Any], step: str
+) -> None:
+    steps = []
+    monkeypatch.setattr(follow_up.version_limit, "record", lambda *_: None)
+    monkeypatch.setattr(follow_up.kernel, "futile_reason", lambda *_: "")
+    monkeypatch.setattr(follow_up.transition, "go_to", lambda _run, _old, _new, to: steps.append(to))
+    monkeypatch.setattr(follow_up.transition, "end", lambda *_: steps.append("ended"))
+    follow_up._after_patch(orders.run(reboot=rule), target(), orders.add("p0", report))
+    assert steps == [step]
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(("has_ended", "is_allowed"), [(True, True), (False, False)])
+def test_no_guest_is_rolled_back_if_the_time_of_its_patch_is_unknown(
+    orders: Orders, has_ended: bool, is_allowed: bool
+) -> None:
+    report = {"end": "out_of_sight", "protection": Protection(kind="snapshot", name="nanny-1", ours=True)}
+    orders.add("p0", report, finished_at=orders.now if has_ended else None)
+    assert verification.may_roll_back(orders.run(policy=WATCHED), target()) is is_allowed

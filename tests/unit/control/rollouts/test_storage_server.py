@@ -8,9 +8,12 @@ import pytest
 from sqlalchemy import update
 
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.core import agents
-from nanny_ops.control.dependencies import storage_server
+from nanny_ops.control.dependencies import node_storage, storage_server
 from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.control.gate.availability import Availability
+from nanny_ops.control.gate.rules import Rule
 from nanny_ops.control.patching import reboot, served_storages
 from nanny_ops.control.patching.kind import KIND
 from nanny_ops.control.patching.spec import PatchSpec
@@ -222,3 +225,34 @@ def test_a_client_that_was_last_seen_stopped_counts_while_nobody_reports_it(sim:
     serve(sim, NFS)
     sim.report("wiki", status="stopped", unknown_since=sim.now)
     assert served(sim) == (["nfs"], ["wiki"])
+
+
+def test_a_server_is_not_rebooted_while_the_disks_of_a_running_guest_are_unknown(sim: SimulatedFleet) -> None:
+    def objections(tx: Tx) -> list[Rule]:
+        fleet = Availability(tx, TEAM, [], sim.now)
+        db = fleet.find(("lab", f"lxc:{sim.machines['db'].vmid}"))
+        return [objection.rule for objection in fleet.reboot_objections(db)]
+
+    serve(sim, NFS)
+    sim.report("wiki", body={})
+    assert sim.database.read_now(objections) == [Rule.UNSAFE_REBOOT]
+    sim.report("wiki", status="stopped")
+    assert sim.database.read_now(objections) == []
+
+
+@pytest.mark.parametrize(("status", "is_refused"), [("unknown", True), ("paused", True), ("stopped", False)])
+def test_a_node_is_not_rebooted_unless_the_server_on_it_is_stopped(
+    sim: SimulatedFleet, status: str, is_refused: bool
+) -> None:
+    serve(sim, NFS)
+    sim.report("db", status=status)
+    node = sim.machines["db"].node
+    sim.report("wiki", node=next(name for name in ("pve1", "pve2") if name != node))
+    objection = sim.database.read_now(lambda tx: node_storage.reboot_objection(tx, agent_store.find(tx, node)))
+    assert bool(objection) is is_refused
+
+
+def test_a_running_server_counts_though_a_running_copy_has_its_address(sim: SimulatedFleet) -> None:
+    serve(sim, PBS)
+    sim.report("mail", body=LOCAL | {"addresses": [ADDRESS]})
+    assert served(sim) == served(sim, "mail") == (["pbs"], [])

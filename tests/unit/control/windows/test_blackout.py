@@ -1,6 +1,6 @@
 """Blackouts suppress each occurrence that touches them."""
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import combinations
 from typing import Any
 
@@ -57,3 +57,17 @@ def test_calendar_index_matches_a_linear_search() -> None:
         first = [title for begins, ends, title in events if begins < until and since < max(ends, begins + 1)][:1]
         found = indexed.find(from_micros(since), from_micros(until))
         assert ([found.reason] if found else []) == [f"Blackout in a calendar: {title}." for title in first]
+
+
+@pytest.mark.safeguard
+def test_a_window_that_outlasts_the_known_part_of_a_calendar_is_blocked() -> None:
+    end = parse_stamp("2027-01-06")
+    calendar = BlackoutCalendar(Calendar(position=1, events=[], known_until=end))
+    assert calendar.find(end - timedelta(hours=1), end) is None
+    assert calendar.find(end - timedelta(hours=1), end + timedelta(seconds=1)) is not None
+
+
+@pytest.mark.safeguard
+def test_the_holidays_of_each_named_region_count() -> None:
+    found = window_service.preview(checked(blackouts={"holidays": ["DE", "de-by"]}), parse_stamp("2027-01-06"), 1)
+    assert "Epiphany" in found.occurrences[0].reason
