@@ -205,7 +205,7 @@ stay_on_release() {
     if [ -s "$work/refused-later" ]; then # to accept the change is no remedy
         partly=$(printf '%s\n' "$partly" | sed "s/\(Codename changed from $(own_release)[^;]*\); to accept that: [^)]*/\1/g")
     fi
-    awk -F '\t' 'FILENAME == ARGV[1] { if ($5 != "") offers[$4] = 1; next } $4 in offers' "$work/later" - <"$work/later" |
+    awk -F '\t' 'NR == FNR { if ($5 != "") offers[$4] = 1; next } $4 in offers' "$work/later" "$work/later" |
         cat - "$work/refused-later" >"$work/reported-later"
     [ ! -s "$work/reported-later" ] || report_later_sources
 }
