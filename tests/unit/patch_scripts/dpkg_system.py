@@ -42,10 +42,11 @@ class System:
         self.root, self.info, self.saved = root, root / "dpkg/info", root / "var/cache/nanny-saved-packages"
         self.info.mkdir(parents=True)
         self._stanzas: dict[str, str] = {}
-        for folder in ("etc/apt/apt.conf.d", "etc/apt/sources.list.d", "var/lib/apt/lists/partial"):
+        for folder in ("apt/apt.conf.d", "apt/sources.list.d", "var/lib/apt/lists/partial"):
             (root / folder).mkdir(parents=True)
         (root / "system.conf").write_text(
-            f'Dir "{root}/"; Dir::State::status "{root}/dpkg/status"; Dir::Etc::preferences "{root}/own";\n'
+            f'Dir "{root}/"; Dir::Etc "{root}/apt/"; Dir::Etc::preferences "{root}/own";\n'
+            f'Dir::State::status "{root}/dpkg/status";\n'
             f'Dir::Etc::preferencesparts "{root}/preferences"; Dir::Cache::pkgcache ""; Dir::Cache::srcpkgcache "";\n'
             'APT::Architecture "amd64"; APT::Architectures { "amd64"; "i386"; }; APT::Sandbox::User "root";\n'
         )

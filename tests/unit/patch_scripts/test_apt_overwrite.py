@@ -18,6 +18,7 @@ def test_an_edited_configuration_file_is_not_reported_as_overwritten(system: Sys
     (system.info / "app.md5sums").write_text("".join(f"{CHECKSUM}  {path}\n" for path in paths))
     (system.info / "app.conffiles").write_text("" if flag else "/etc/my app.conf\n")
     os.utime(system.info / "app.md5sums", (0, 0))
+    (system.root / "etc").mkdir()
     for path in paths:
         (system.root / path).write_text("edited\n")
     text = f""". "{FOLDER}/apt_overwrite.sh"; cautions() {{ cut -f 1; }}

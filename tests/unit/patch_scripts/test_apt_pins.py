@@ -80,7 +80,7 @@ class Guest(System):
         self.warnings: list[str] = []
         self.path = "/usr/bin:/bin"
         sources = (f"deb [trusted=yes] copy:{root}/{suite} ./\n" for suite in ("stable", "security"))
-        (root / "etc/apt/sources.list").write_text("".join(sources))
+        (root / "apt/sources.list").write_text("".join(sources))
 
     def has(self, *packages: str) -> None:
         for package in packages:
