@@ -7,7 +7,8 @@ from typing import Any, TypeVar
 import msgspec
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.maintenance import kind, store
+from nanny_ops.control.maintenance import kind as maintenance_kind
+from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.maintenance.run import MaintenanceRun
 from nanny_ops.protocol.maintenance import MaintenanceNode
 from tests.unit.control.batch_site import PERSON, TEAM
@@ -27,8 +28,8 @@ def at_step(
     def call(tx: Tx) -> Answer:
         request = {"nodes": ["pve1"], "policy": {"mode": "apply"}, **(options or {})}
         node = MaintenanceNode(name="pve1", agent_id="pve1", state="running", **state)
-        progress = msgspec.to_builtins(store.to_result(store.Progress(nodes=[node])))
-        order = replace(kind.KIND.build(TEAM, request, PERSON.id, nodes.now), result=progress)
+        progress = msgspec.to_builtins(maintenance_store.to_result(maintenance_store.Progress(nodes=[node])))
+        order = replace(maintenance_kind.KIND.build(TEAM, request, PERSON.id, nodes.now), result=progress)
         run = MaintenanceRun(tx, order, nodes.now)
         return ask(run, run.progress.nodes[0])
 

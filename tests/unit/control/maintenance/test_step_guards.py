@@ -8,6 +8,7 @@ import msgspec
 import pytest
 
 from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.fleet import patch_status
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.maintenance import guest, member, step
 from nanny_ops.control.maintenance import order as maintenance_order
@@ -107,7 +108,7 @@ def test_a_repaired_node_is_read_again_before_its_reboot_and_must_no_longer_be_b
     nodes: Nodes, is_broken: bool, state: str
 ) -> None:
     def ask(run: MaintenanceRun, node: MaintenanceNode) -> tuple[str, str]:
-        scope, target = step.patch_status.place_of(maintenance_order.agent_of(run, node))
+        scope, target = patch_status.place_of(maintenance_order.agent_of(run, node))
         history = failure_history.FailureHistory(damage=Damage(order_id="p", text="Down.") if is_broken else None)
         failure_history.put(run.tx, patch_status_store.Upkeep(scope=scope, target=target, team_id=TEAM), history)
         step._after_patch(run, node)
