@@ -75,3 +75,9 @@ def test_a_shipped_script_gets_no_probe_that_is_a_command(tmp_path: Path) -> Non
     assert refused(authorizer, job)[0] == "refused"
     # The helper's check of signatures refuses it first; that of the policy must not depend on this.
     assert shipped_script.refusal(authorizer.policy(), job) == no_command_probes("101")
+
+
+def test_an_unknown_argument_is_refused_after_a_known_one(tmp_path: Path) -> None:
+    authorizer = make(tmp_path, STRICT, TRUSTED)
+    authorizer.authorize(replace(APT, argv=["--verbose", "--autoremove"]))
+    assert "--purge" in refused(authorizer, replace(APT, argv=["--verbose", "--purge"]))[1]

@@ -1,5 +1,6 @@
 """What is looked at before anything is touched."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -134,3 +135,21 @@ def test_a_refused_patch_says_once_that_nothing_was_changed(tmp_path: Path, stat
     play = Play(tmp_path, Plan(protect="require-snapshot"), GuestNode(**state))
     assert play.workflow().run().reason.lower().count("nothing was changed") == 1
     assert play.scripts_run == 0
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [({"lock": "backup", "running": False}, {"lock": "", "running": True}), ({"ha": "migrate"}, {"ha": "started"})],
+    ids=["a backup starts the guest again", "HA finishes its work"],
+)
+def test_the_state_of_the_guest_is_read_again_after_a_wait(tmp_path: Path, before: dict, after: dict) -> None:
+    play = Play(tmp_path, Plan(protect="require-snapshot", rollback="auto"), GuestNode(**before))
+
+    def sleep(seconds: float) -> None:
+        vars(play.node).update(after)
+        play.time.pace.sleep(seconds)
+
+    context = replace(play.context(), pace=replace(play.time.pace, sleep=sleep))
+    preflight.check(context)
+    assert context.journal.facts.state_before == "running"

@@ -158,3 +158,15 @@ def test_a_snapshot_needs_room_on_the_storage_of_a_mount_point_too(tmp_path: Pat
     api = Mock(get=lambda path, **more: answers.get(path) or recorded.get(path, **more))
     with nullcontext() if free == 50 else pytest.raises(SnapshotImpossible, match="Storage tank"):
         check_snapshot(tmp_path, api)
+
+
+@pytest.mark.parametrize("code", [1, 2, None], ids=["no FUSE mount", "error", "no answer"])
+def test_a_container_that_may_use_fuse_needs_a_readable_list_of_mounts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, code: int | None
+) -> None:
+    play = Play(tmp_path)
+    play.node.conf |= FUSE
+    context = play.context()
+    monkeypatch.setattr(protection_check, "run_queries", lambda *_: [Mock(code=code, output="")])
+    with nullcontext() if code == 1 else pytest.raises(SnapshotImpossible, match="cannot be read"):
+        protection_check.before_snapshot(context, context.pve)

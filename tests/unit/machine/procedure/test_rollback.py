@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -273,3 +274,11 @@ def test_no_guest_is_stopped_that_ha_would_not_start_again(
     monkeypatch.setattr(play.node, "_managers", lambda: [*others, row])
     assert "HA is" in failure_of(prepared(play))
     assert changes(play) == []
+
+
+@pytest.mark.safeguard
+@pytest.mark.parametrize("state", ["running", "stopped", ""])
+def test_a_refused_rollback_counts_as_harmless_only_if_the_guest_is_known_to_run(tmp_path: Path, state: str) -> None:
+    context = Play(tmp_path).context()
+    context.pve = Mock(left_in=lambda: state)
+    assert rollback.has_changed_nothing(context) is (state == "running")

@@ -120,3 +120,12 @@ def test_an_older_snapshot_stays_if_the_health_is_unknown_although_no_probe_has_
     monkeypatch.setattr(result, "watch", lambda *_: Watch(result=health))
     play.workflow()._release(RunResult(Outcome.OK, "1 package."))
     assert ("nanny-old" in play.node.snapshots) is is_kept
+
+
+@pytest.mark.parametrize("is_pinned", [True, False])
+def test_a_good_patch_keeps_the_pinned_snapshot_of_an_earlier_job(tmp_path: Path, is_pinned: bool) -> None:
+    play = with_older_snapshot(Play(tmp_path, replace(SNAPSHOT, keep_snapshot_hours=1)))
+    context = play.context()
+    context.records.add(replace(context.records.of(101)[0], pinned=is_pinned))
+    protection.release(context, needless=False)
+    assert ("nanny-old" in play.node.snapshots) is is_pinned
