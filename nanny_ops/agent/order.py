@@ -74,6 +74,8 @@ class Finding:
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None
     readiness: ReadinessReport | None = None
+    #: As in ``JobResult``.
+    pins: list[str] = field(default_factory=list)
 
     @property
     def success(self) -> bool:

@@ -29,7 +29,7 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store.breaker_store import open_count
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.orders.store.output_store import Outputs
-from nanny_ops.control.patching import announcement, prune, reboot_overrun, scheduled_scan
+from nanny_ops.control.patching import announcement, prune, reboot_overrun, scheduled_scan, unpin
 from nanny_ops.control.patching.observation import checks, news
 from nanny_ops.control.rollouts import approval, removal_window
 from nanny_ops.control.schedules import tick as schedule_tick
@@ -92,6 +92,7 @@ def make(ticker: Ticker, *sweeps: Callable[[], Awaitable[None]]) -> AsyncIOSched
         _roll_up,
         _schedule_scans,
         _remove_snapshots,
+        _remove_pins,
         _refresh_calendars,
         _investigate_scheduled,
         _announce_fixes,
@@ -258,6 +259,11 @@ async def _remove_snapshots(ticker: Ticker) -> None:
         lambda tx: prune.is_due(tx, ticker.clock())
     ):
         await ticker.database.write(lambda tx: prune.sweep(tx, ticker.clock(), window_of=removal_window.of_patch))
+
+
+async def _remove_pins(ticker: Ticker) -> None:
+    if await ticker.database.read(lambda tx: unpin.find_due(tx, ticker.clock())):
+        await ticker.database.write_background(lambda tx: unpin.sweep(tx, ticker.clock()))
 
 
 async def _roll_up(ticker: Ticker) -> None:

@@ -32,6 +32,7 @@ from nanny_ops.machine.interface.verbs import (
     RollbackJob,
     RunStep,
     ScriptJob,
+    UnpinJob,
     VerifySignature,
 )
 from nanny_ops.machine.trust import (
@@ -50,6 +51,7 @@ from nanny_ops.protocol import drain, release_upgrade, repair_wait, rollback
 from nanny_ops.protocol.agents import restart
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch import MAX_TIMEOUT, OUTPUT_CAP
+from nanny_ops.protocol.pins import MAX_PINS, is_exact
 from nanny_ops.protocol.probe import MAX_PROBES
 from nanny_ops.protocol.prune import MAX_SNAPSHOTS
 from nanny_ops.protocol.prune import MAX_TIMEOUT as LONGEST_PRUNE
@@ -102,6 +104,8 @@ def check_shape(job: Job) -> None:
             _check_restart(job)
         case RollbackJob():
             _check_rollback(job)
+        case UnpinJob():
+            _check_unpin(job)
 
 
 def _check_reboot(job: RebootJob) -> None:
@@ -118,6 +122,11 @@ def _check_rollback(job: RollbackJob) -> None:
     if job.timeout_seconds > rollback.MAX_TIMEOUT:
         raise _refusal("The time limit is out of bounds.")
     _check_snapshot(job.snapshot, job.operation_id)
+
+
+def _check_unpin(job: UnpinJob) -> None:
+    if len(job.keep) > MAX_PINS or not all(map(is_exact, job.keep)) or job.timeout_seconds > MAX_TIMEOUT:
+        raise _refusal("The pins to keep or the time limit are out of bounds.")
 
 
 def _check_script(job: ScriptJob) -> None:
@@ -259,6 +268,7 @@ class Authorizer:
         self._permit(job.kind, HOST if job.vmid is None else str(job.vmid))
         if isinstance(job, RollbackJob):
             self._permit_unsigned(job.kind)
+            return downgrade.bounded_rollback(job, self.policy())
         if isinstance(job, PruneJob) and any(item.images for item in job.snapshots) and not self.policy().images:
             return job.without_images()
         return job

@@ -31,6 +31,7 @@ from nanny_ops.machine.interface.verbs import (
     RestartJob,
     RollbackJob,
     ScriptJob,
+    UnpinJob,
 )
 from nanny_ops.machine.jobs import qemu, target_busy
 from nanny_ops.machine.jobs.job import BUSY
@@ -38,6 +39,7 @@ from nanny_ops.machine.jobs.prune_job import PruneRun
 from nanny_ops.machine.jobs.reboot_job import RebootRun
 from nanny_ops.machine.jobs.restart_job import restart
 from nanny_ops.machine.jobs.rollback_job import RollbackRun, await_starter
+from nanny_ops.machine.jobs.unpin_job import unpin
 from nanny_ops.machine.launch import pending_clone, pending_start
 from nanny_ops.machine.launch.integrity import check_job, sealed
 from nanny_ops.machine.launch.job_store import read_sealed, supervised, sync, write_result
@@ -134,8 +136,8 @@ class Supervisor:
                 journal.note(seal=self.seal, began=clock.stamp(self.now()))
             if isinstance(job, ReadinessJob):
                 return self._check_readiness(job, stack)
-            if isinstance(job, RestartJob | DrainJob):
-                return self._run_programs(job, busy)
+            if isinstance(job, RestartJob | DrainJob | UnpinJob):
+                return self._run_programs(job, stack, busy)
             if isinstance(job, PruneJob):
                 inside = partial(self._target, job, stack)
                 prune = PruneRun(self.directory, job, self.connect, self.pace, inside=inside, root=self.root)
@@ -177,9 +179,11 @@ class Supervisor:
         found = release_readiness.check(self._target(job, stack), pve).readiness
         return JobResult(outcome=Outcome.OK.value, reason=found.describe(), readiness=found)
 
-    def _run_programs(self, job: RestartJob | DrainJob, busy: str) -> JobResult:
+    def _run_programs(self, job: RestartJob | DrainJob | UnpinJob, stack: ExitStack, busy: str) -> JobResult:
         if busy and not (self.directory / "started").exists():
             return _result(RunResult(Outcome.BLOCKED, busy))
+        if isinstance(job, UnpinJob):
+            return unpin(self.directory.parent, job, self._target(job, stack))
         path = self.environ.get("PATH", os.defpath)
         if isinstance(job, RestartJob):
             return restart(self.directory, job, path)
@@ -306,7 +310,7 @@ class Supervisor:
             notes=notes,
         )
 
-    def _target(self, job: ScriptJob | PruneJob | RollbackJob | ReadinessJob, stack: ExitStack) -> Target:
+    def _target(self, job: ScriptJob | PruneJob | RollbackJob | ReadinessJob | UnpinJob, stack: ExitStack) -> Target:
         if job.vmid is None or job.guest == "lxc":
             return self.choose(job.vmid, self.environ)
         jobs_dir = self.directory.parent

@@ -60,3 +60,5 @@ class GuestExclusion:
     schedules: list[str]
     #: The ids of its patches that have begun; they are not interrupted.
     running: list[str]
+    #: After an exclusion: sentences on the apt pins that are being removed, and on those that stay.
+    pins: str = ""

@@ -249,10 +249,12 @@ class Outcome(StrEnum):
 GOOD = frozenset({Outcome.OK, Outcome.NOTHING_TO_DO})
 
 #: Kinds of orders that agents run, and all kinds: the control plane runs the others itself.
-Kind = Literal["patch", "investigation", "update", "reboot", "prune", "restart", "drain", "rollback", "readiness"]
+Kind = Literal[
+    "patch", "investigation", "update", "reboot", "prune", "restart", "drain", "rollback", "readiness", "unpin"
+]
 AnyKind = Literal[Kind, "generation", "synthetic", "maintenance", "rollout", "playbook", "run", "downgrade"]
 #: Kinds of operations that lock their target while they run.
-EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain", "rollback", "readiness"})
+EXCLUSIVE = frozenset({"patch", "reboot", "update", "prune", "restart", "drain", "rollback", "readiness", "unpin"})
 #: A random ID that an agent creates before it starts an order and repeats with each attempt.
 Claim = Annotated[str, MaxLen(64)]
 _VMID = re.compile(r"(?:(?:lxc|qemu|vm|ct)[-/])?([1-9][0-9]{0,8})")

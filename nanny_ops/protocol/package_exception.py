@@ -67,6 +67,7 @@ class PackageException:
     reaches: int | None = None
     unreached: list[UnaffectedOrder] = field(default_factory=list)
     #: After it was added: a warning if it matches no known package. Of a list's first suspect: pins without a hold.
+    #: Of a suspect that was released: what happens to its pins.
     hint: str = ""
     team_id: str = ""
     #: Set if this one version is held back as the suspect of a failed patch; a user's hold is for all versions.

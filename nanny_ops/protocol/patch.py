@@ -289,6 +289,8 @@ class PatchOperation(PatchOptions):
     #: After a patch that broke its target: the suspects if its node has named none, and what happens or can be done
     #: next, as sentences. Empty in lists.
     advice: list[str] = field(default_factory=list)
+    #: Sentences on the security updates that its pins still keep out, although they are not confirmed as faulty.
+    pinned_fixes: str = ""
     #: A model's opinion on why it was rolled back or broke its clone; after a search on clones, on the patch that had
     #: failed before it. Null in lists, and if no model has answered.
     explanation: Explanation | None = None

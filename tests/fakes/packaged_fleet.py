@@ -7,9 +7,11 @@ from typing import Any
 
 from nanny_ops.control.accounts.principal import HostAgent
 from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import prune, result
 from nanny_ops.control.patching.failure import failure_history, held_suspects
 from nanny_ops.control.patching.spec import PatchSpec
@@ -17,6 +19,7 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.control.windows import window_service
+from nanny_ops.protocol.agents.feature import ANNOUNCED
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
 from nanny_ops.protocol.installed import InstalledPackage, InstalledReport
@@ -39,6 +42,7 @@ from nanny_ops.protocol.patch_report import (
     System,
     Watch,
 )
+from nanny_ops.protocol.pins import as_output
 from nanny_ops.protocol.prune import PruneResult, Removal
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.report import WorkReport, as_text
@@ -122,6 +126,11 @@ class PackagedFleet(ScheduledFleet):
             agent, policy = HostAgent(node, TEAM, node), PolicyReport(file="policy.toml", rehearsals=is_allowed)
             self.database.write_now(partial(policies.ingest, agent=agent, report=policy, now=self.now))
 
+    def use_agents_without(self, feature: str) -> None:
+        features = [name for name in ANNOUNCED if name != feature]
+        for node in ("pve1", "pve2"):
+            self.database.write_now(partial(agent_store.change, agent_id=node, features=features))
+
     def publish(self, *names: str, breaks: tuple[str, ...] = ()) -> None:
         for name in names:
             self.newest[name] += 1
@@ -147,7 +156,6 @@ class PackagedFleet(ScheduledFleet):
         request = RollbackRequest(agent_id=machine.node, vmid=machine.vmid, snapshot=snapshot)
         self.call(order_service.place, "rollback", request, "")
         self.run(600)
-        guest.pins = [f"{name}={number}" for name, number in guest.has.items() if number > 1]
         guest.has, guest.is_healthy = dict.fromkeys(guest.has, 1), True
 
     def history(self, name: str) -> failure_history.FailureHistory:
@@ -191,8 +199,15 @@ class PackagedFleet(ScheduledFleet):
         agent = HostAgent(job.order.agent_id, TEAM, job.order.agent_id)
         if agent.id in self.silent or job.kind == "reboot":
             super().finish(tx, job)
-        elif job.order.kind == "rollback":
-            order_service.end(tx, agent, job.order.id, OrderResult(outcome="ok", claim="c"), self.now)
+        elif job.order.kind in ("rollback", "unpin"):
+            guest = self.guests[job.machine.name]
+            if job.order.kind == "unpin":
+                begun = order_store.find(tx, job.order.id) or job.order  # its start may have changed the list
+                guest.pins = [pin for pin in guest.pins if pin in begun.request["keep"]]
+            elif job.order.parent_id is None:
+                guest.pins = sorted(f"{name}={number}" for name, number in guest.has.items() if number > 1)
+            done = OrderResult(outcome="ok", output=as_output(guest.pins), claim="c")
+            order_service.end(tx, agent, job.order.id, done, self.now)
         elif job.kind == "prune":
             names = [item["name"] for item in job.order.request["snapshots"]]
             self.guests[job.machine.name].kept -= {

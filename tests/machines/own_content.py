@@ -95,6 +95,7 @@ class Orders:
                 "drain", spec={"action": "evacuate", "maintenance_id": "m", "guests": [VMID], "moves": moves}
             ),
             "readiness": self._order("readiness", vmid=injected("readiness")),
+            "unpin": self._order("unpin", spec={"keep": [injected("unpin")]}),
             "update": self._order(
                 "update", release_id=release, sha256=release, version="99.0", size=1, url=f"/api/files/{release}"
             ),

@@ -11,6 +11,7 @@ from nanny_ops.agent.operations.readiness import CheckReadiness
 from nanny_ops.agent.operations.reboot import Reboot
 from nanny_ops.agent.operations.restart import Restart
 from nanny_ops.agent.operations.rollback import Rollback
+from nanny_ops.agent.operations.unpin import Unpin
 from nanny_ops.agent.operations.update import Update
 from nanny_ops.agent.order import Finding, Order, OrderSession
 from nanny_ops.protocol.operation import Kind
@@ -49,4 +50,5 @@ OPERATIONS: tuple[type[Operation], ...] = (
     Drain,
     Rollback,
     CheckReadiness,
+    Unpin,
 )

@@ -5,8 +5,10 @@ from typing import ClassVar
 from nanny_ops.agent.job_operation import JobOperation, guest_of, vmid_of
 from nanny_ops.agent.order import Finding, Order, Refused, convert_record
 from nanny_ops.machine.interface.verbs import RollbackJob
+from nanny_ops.machine.trust import downgrade
 from nanny_ops.protocol.operation import Kind, Outcome
 from nanny_ops.protocol.order import REASON_CAP, OrderRecord, OrderResult
+from nanny_ops.protocol.pins import as_output
 
 
 class Rollback(JobOperation[OrderRecord]):
@@ -21,7 +23,7 @@ class Rollback(JobOperation[OrderRecord]):
         record, vmid = convert_record(order, OrderRecord), vmid_of(order)
         if vmid is None:
             raise Refused(Outcome.REFUSED, "The order names no guest.")
-        return RollbackJob(
+        job = RollbackJob(
             job_id=order.id,
             vmid=vmid,
             guest=guest_of(order),
@@ -32,8 +34,9 @@ class Rollback(JobOperation[OrderRecord]):
             guards_state=record.spec.get("guards_state") is True,
             is_unattended=record.spec.get("is_urgent") is True,
         )
+        return downgrade.bounded_rollback(job, self._policy)
 
     def result(self, order: Order, finding: Finding) -> OrderResult:
         """Return the body that reports a result."""
-        reason = finding.reason[:REASON_CAP]
-        return OrderResult(outcome=finding.outcome, reason=reason, lease=order.lease, claim=order.claim)
+        reason, output = finding.reason[:REASON_CAP], as_output(finding.pins)
+        return OrderResult(outcome=finding.outcome, reason=reason, output=output, lease=order.lease, claim=order.claim)

@@ -20,7 +20,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import condition, held_versions, patch_story
+from nanny_ops.control.patching.failure import condition, held_versions, patch_story, pinned_fixes
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.observation import news
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
@@ -75,6 +75,7 @@ NOUNS = {
     "update": "agent update",
     "prune": "snapshot removal",
     "restart": "service restart",
+    "unpin": "pin removal",
     "drain": "maintenance step",
     "readiness": "readiness check",
 }
@@ -162,6 +163,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
             happened = _with_condition(tx, happened, status_update.place(tx, patch))
             lines = [told.next_step, *lines] if patch.outcome in GOOD else [told.next_step]
     first += explanation.lines(tx, patch.id) if patch else []
+    lines += _pinned_by(tx, record) if kind in ("patch.ended", "rollback.ended") else []
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
     if detail.get("planned"):
@@ -191,11 +193,12 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     if kind == OWN_PROBLEM:
         return _own_problems(detail)
     if write := {"downgrade.ended": _downgrade, "updates.undone": _undone}.get(kind):
-        return write(record)
+        text = write(record)
+        return text._replace(lines=[*text.lines, *_pinned_on(tx, team_id, record)])
     if kind == news.KIND:
         return _regression(record, zone)
     if detail.get("by_hand"):
-        return _by_hand(tx, record, zone)
+        return _by_hand(tx, team_id, record, zone)
     if kind == notice.KIND:
         return Text(f"{_subject(record, '')}: {notice.TITLES[detail['verdict']]}", [detail["reason"]], _path(record))
     if kind == "cve.exposed":
@@ -205,6 +208,19 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     if kind.startswith("finding."):
         return _findings(detail, zone, is_open=kind == "finding.opened")
     return None
+
+
+def _pinned_by(tx: Tx, record: Record) -> list[str]:
+    """Return a line on the pinned security updates of an order's target, if it has any."""
+    order = order_store.find(tx, record["detail"].get("operation_id", ""))
+    line = pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order)) if order else ""
+    return [line] if line else []
+
+
+def _pinned_on(tx: Tx, team_id: str, record: Record) -> list[str]:
+    """Return the same for an event that has only the name of its target."""
+    places = [one.target.place for one in pinned_fixes.of_team(tx, team_id) if one.target.name == record["name"]]
+    return [pinned_fixes.describe(tx, team_id, place) for place in places]
 
 
 def _own_problems(detail: Mapping[str, Any]) -> Text:
@@ -274,7 +290,7 @@ def _ending(tx: Tx, record: Record) -> tuple[str, list[str]]:
     return happened, lines
 
 
-def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
+def _by_hand(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text:
     """Return the text of an event of the rollout behind a patch by hand, whose user knows only of a patch."""
     targets = (
         rollout_store.target_page(tx, record["id"], MAX_TARGETS, 0)[0] if record["kind"] == "rollout.ended" else []
@@ -287,6 +303,7 @@ def _by_hand(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
         verdict = rollout_verdict.of(target)
         patch = order_store.find(tx, target.orders.patch)
         told = patch_story.of_any(tx, patch, verdict, target.target).lines()
+        told += filter(None, [pinned_fixes.describe(tx, team_id, target.place)])
         lines += [f"{target.name}: {told[0]}", *told[1:]] if targets[1:] else told
     first = failed[0]
     happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"

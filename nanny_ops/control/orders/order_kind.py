@@ -281,6 +281,7 @@ MODULES = {
     "rollout": "rollouts.kind",
     "run": "chat.chat_run",
     "synthetic": "documents.synthetic",
+    "unpin": "patching.unpin",
     "update": "patching.agent_update",
 }
 

@@ -51,7 +51,7 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import left_broken, next_steps, patch_story, withholding
+from nanny_ops.control.patching.failure import left_broken, next_steps, patch_story, pinned_fixes, withholding
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
@@ -214,6 +214,9 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         if _has_guessed_wrong(order, report):
             advice = ["The system of this VM was unknown, and has now been read. Order again to use its own script."]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
+        if report is not None and report.pins:
+            fixes = pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), report.pins)
+            found = replace(found, pinned_fixes=fixes)
         return replace(found, differences=preview.differences(tx, order, found), advice=advice)
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:

@@ -244,9 +244,9 @@ def _remember(
     status_update.remember(tx, ended, report, now, is_complete=is_complete, held=held)
     recent_updates.remember_restarts(tx, ended)
     recent_updates.remember(tx, ended, report, now)
-    pinning.remember(tx, place, ended.request_as(PatchSpec), report)
     if ended.spec.mode == "apply":
         failure_history.record(tx, ended, patch_verdict.of(ended))
+    pinning.remember(tx, place, ended.request_as(PatchSpec), report)
     undone_patch.after_result(tx, ended, now)
     observation_progress.after_result(tx, ended, report, now)
 

@@ -28,12 +28,13 @@ from nanny_ops.control.orders.store import lease_store, order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import guest_disks, repair_wait, served_storages, status_update
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
-from nanny_ops.control.patching.failure import downgrade_offer, undone_patch
+from nanny_ops.control.patching.failure import downgrade_offer, pinned_fixes, pinning, undone_patch
 from nanny_ops.control.patching.store import patch_store, pin_store, prune_store
 from nanny_ops.errors import Conflict, NotFound, ValidationFailed
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.order import Order, OrderResult
 from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.pins import from_output
 from nanny_ops.protocol.pve import pending_changes
 from nanny_ops.protocol.rollback import RollbackPreview, RollbackRequest, permitting_operation
 from nanny_ops.protocol.snapshot import SnapshotRow
@@ -96,7 +97,6 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
 
     def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
         """Forget the guest's last check, which makes its updates and fixes unknown and a new check due."""
-        del result
         if order.outcome not in (*DONE, *DOUBTFUL):
             return
         scope, target = status_update.place(tx, order)
@@ -110,12 +110,15 @@ class RollbackKind(OrderKind[RollbackRequest, OrderResult, Order]):
             patch_status_store.put(
                 tx, replace(kept, looked_at=None, tried_at=None, trouble=UNCHECKED, trouble_outcome=None, body=body)
             )
+        pinning.store(tx, (scope, target), pinning.Pins(from_output(result.output)))
         if row is not None:
             advisory_rollback.reopen(tx, scope, target, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None:
             undone_patch.after_rollback(tx, order, row.made_at or row.created_at, now)
         if order.outcome in DONE and row is not None and row.state in (*snapshot_store.MANAGED_STATES, "gone"):
             snapshot.mark(tx, row, "rolled_back", now, reason="")
+        if fixes := pinned_fixes.describe(tx, order.team_id, (scope, target)):
+            order_store.change(tx, order.id, reason=f"{order.reason} {fixes}".strip())
 
     def on_end(self, tx: Tx, order: StoredOrder, now: datetime) -> None:
         """Ask for an inventory, which would else show the guest as stopped for minutes."""

@@ -13,7 +13,7 @@ from nanny_ops.control.maintenance import guest, own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import held_versions
+from nanny_ops.control.patching.failure import held_versions, pinned_fixes
 from nanny_ops.control.reports import (
     applications,
     arrears,
@@ -92,6 +92,8 @@ class _Parts:
     not_running: list[ReportItem]
     #: Security updates of the team's other targets.
     outside: list[ReportItem]
+    #: Security updates that a pin keeps from any target of the team.
+    pinned: list[ReportItem]
     #: The open ones, by kind.
     findings: list[list[Finding]]
     unknown: list[ReportItem]
@@ -193,6 +195,7 @@ def _gather(
         removed_snapshots=_removed_snapshots(tx, subject),
         not_running=list(_not_running(targets, status)),
         outside=list(_outside(targets, status, holds)),
+        pinned=_pinned(tx, subject.team_id),
         findings=[list(found) for found in finding_service.by_kind(findings).values()],
         unknown=[
             *(ReportItem(name=gap.describe()) for gap in finding_service.gaps(tx, [subject.team_id])),
@@ -229,6 +232,7 @@ def _summary(parts: _Parts) -> list[ReportSection]:
         *report_summary.chosen(entries),
         *(gains.brief(item) for item in parts.cves if item.tone != "ok"),
         *(replace(item, name=f"{item.name}: {item.lines[0]}", lines=[]) for item in parts.outside),
+        *parts.pinned,
         *report_summary.findings(parts.findings),
         *(replace(item, lines=[]) for item in parts.unknown),
         *parts.coverage,
@@ -270,7 +274,7 @@ def _in_full(parts: _Parts) -> list[ReportSection]:
         "Nothing to install": [item_of(item) for item in targets if item.result == Result.UNCHANGED],
         "Not finished": [item_of(item, item.reason) for item in targets if item.result in _UNFINISHED],
         "Skipped": [item_of(item, item.reason) for item in targets if item.result == Result.SKIPPED],
-        "Still pending": [*parts.not_running, *parts.outside, *pending, *still_open],
+        "Still pending": [*parts.not_running, *parts.outside, *parts.pinned, *pending, *still_open],
         "Findings": [_finding(found) for found in parts.findings],
         "Not known": parts.unknown,
         "Not covered": parts.coverage,
@@ -440,6 +444,18 @@ def _outside(targets: Sequence[ReportTarget], status: Status, holds: ChosenHolds
     rows = [row for path, row in others.items() if path not in own]
     if rows := [row for row in rows if report_entry.open_fixes(row, holds.of(row.guest_id or row.agent_id))]:
         yield _waiting([row.name for row in rows], sum(row.target == "host" for row in rows), "outside this report")
+
+
+def _pinned(tx: Tx, team_id: str) -> list[ReportItem]:
+    """Return an item for each set of pinned security updates; targets with the same pins share one."""
+    groups: dict[str, list[pinned_fixes.PinnedFixes]] = {}
+    for one in pinned_fixes.of_team(tx, team_id):
+        groups.setdefault(held_versions.describe(one.versions), []).append(one)
+    items = []
+    for updates, group in groups.items():
+        name = pinned_fixes.fact(first_of([one.target.name for one in group], NAMED), updates)
+        items.append(ReportItem(name=name, tone="warn", lines=[group[0].remedy], path=held_back.HOLDS))
+    return items
 
 
 def _waiting(names: Sequence[str], hosts: int, where: str = "") -> ReportItem:

@@ -13,7 +13,8 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.fleet.store import proxmox_store
-from nanny_ops.control.patching import hold, hold_admin
+from nanny_ops.control.patching import hold, hold_admin, unpin
+from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import held_suspects, hold_proposal, unheld_pins
 from nanny_ops.control.patching.failure import release as suspect_release
 from nanny_ops.control.patching.failure.held_suspects import HeldSuspect
@@ -118,7 +119,17 @@ def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str, *, wit
         detail = {"package": held.package, "version": held.version, "reason": held.reason, "held_by": held.held_by}
         audit.note(tx, "exception.remove", held.id, now, suspect.team_id, **detail, **where)
     names = [one.package for one in siblings]
-    return replace(_of_suspect(suspect), active=False, removed_at=stamp(now), release_command="", siblings=names)
+    pinned = {place for one in (suspect, *also_ended) for place in one.pinned.intersection(suspect.targets)}
+    hint = _end_pins(tx, suspect.team_id, pinned, [] if with_siblings else names, now) if pinned else ""
+    ended = replace(_of_suspect(suspect), active=False, removed_at=stamp(now), release_command="")
+    return replace(ended, siblings=names, hint=hint)
+
+
+def _end_pins(tx: Tx, team_id: str, places: set[Place], held_siblings: list[str], now: datetime) -> str:
+    """Order the removal of a released version's pins, and return sentences on what happens to them."""
+    if held_siblings:  # the node pins the packages of one source together
+        return f"Its pin in apt stays until the rest of its source package is released: {join_names(held_siblings)}."
+    return unpin.remove_now(tx, team_id, places, now) or "Its pin in apt stays, since another hold needs it."
 
 
 def by_target(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, list[PackageException]]:

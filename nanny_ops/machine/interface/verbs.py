@@ -342,6 +342,21 @@ class RollbackJob:
     guards_state: bool = False
     #: Whether a rollout has ordered it, and orders it again if it is blocked.
     is_unattended: bool = False
+    #: Whether the node's policy forbids new pins in the guest.
+    forbids_pins: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnpinJob:
+    """The removal of a target's apt pins, except those that are needed for the versions in ``keep``."""
+
+    kind: ClassVar[str] = "unpin"
+    job_id: str
+    vmid: int | None
+    keep: list[str]
+    timeout_seconds: int
+    claim: str = ""
+    guest: Literal["lxc", "qemu"] = "lxc"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -369,10 +384,11 @@ class ReadinessJob:
     guest: Literal["lxc", "qemu"] = "lxc"
 
 
-Job = ScriptJob | RebootJob | PruneJob | RestartJob | RollbackJob | DrainJob | ReadinessJob
+Job = ScriptJob | RebootJob | PruneJob | RestartJob | RollbackJob | DrainJob | ReadinessJob | UnpinJob
 #: Each kind of job by its name.
 JOBS: dict[str, type[Job]] = {
-    kind.kind: kind for kind in (ScriptJob, RebootJob, PruneJob, RestartJob, RollbackJob, DrainJob, ReadinessJob)
+    kind.kind: kind
+    for kind in (ScriptJob, RebootJob, PruneJob, RestartJob, RollbackJob, DrainJob, ReadinessJob, UnpinJob)
 }
 
 
@@ -444,6 +460,8 @@ class JobResult:
     removals: list[Removal] = field(default_factory=list)
     reading: ClusterReading | None = None
     readiness: ReadinessReport | None = None
+    #: The pins that the target has after a rollback or a pin removal.
+    pins: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -83,6 +83,7 @@ class RollbackRun:
     root: RootApi = ROOT
     #: Returns the guest as a place where programs run; its outside state and its pins need that.
     inside: Callable[[], Target] | None = None
+    _pins: list[str] = field(default_factory=list, init=False)
 
     def execute(self, busy: str = "") -> JobResult:
         """Finish the order and return its result; ``busy`` is the reason if another job has the guest."""
@@ -99,7 +100,7 @@ class RollbackRun:
                     reason = f"{reason} {LOCKED_MEANWHILE}"
             elif isinstance(error, ProxmoxUnreachable):
                 outcome, reason = Outcome.BLOCKED, f"{reason} {UNCHANGED}"
-        return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP])
+        return JobResult(outcome=outcome.value, reason=reason[:REASON_CAP], pins=self._pins)
 
     def _execute(self, busy: str) -> tuple[Outcome, str]:
         if busy:
@@ -215,7 +216,8 @@ class RollbackRun:
         where = "" if node == steps.pve.node else f" on node {node}"
         reason = f"{reason} It is running{where}."
         if outcome is Outcome.OK and node == steps.pve.node and self.inside is not None:
-            reason = f"{reason} {pins.settle(self.directory.parent, self.job, self.inside, self.pace)}".rstrip()
+            self._pins, remark = pins.settle(self.directory.parent, self.job, self.inside, self.pace)
+            reason = f"{reason} {remark}".rstrip()
         return outcome, reason
 
 

@@ -10,7 +10,16 @@ from collections.abc import Callable
 from pathlib import Path
 
 from nanny_ops.errors import VerbRefused
-from nanny_ops.machine.interface.verbs import Job, JobPhase, PruneJob, ReadinessJob, RebootJob, RestartJob, RollbackJob
+from nanny_ops.machine.interface.verbs import (
+    Job,
+    JobPhase,
+    PruneJob,
+    ReadinessJob,
+    RebootJob,
+    RestartJob,
+    RollbackJob,
+    UnpinJob,
+)
 from nanny_ops.machine.jobs import job
 from nanny_ops.machine.launch.job_store import JobEntry, list_open
 from nanny_ops.machine.system import boot
@@ -24,6 +33,7 @@ _WORK = {
     RestartJob.kind: "restart",
     RollbackJob.kind: "rollback",
     ReadinessJob.kind: "readiness check",
+    UnpinJob.kind: "pin removal",
 }
 
 

@@ -211,7 +211,7 @@ def _written(job: Job) -> bytes:
     for snapshot in order.get("snapshots", ()):
         if not snapshot["images"]:
             del snapshot["images"]
-    for name in ("start", "after_patch", "guards_state", "is_unattended", "served_storages"):
+    for name in ("start", "after_patch", "guards_state", "is_unattended", "forbids_pins", "served_storages"):
         if name in order and not order[name]:
             del order[name]
     if isinstance(job, DrainJob) and not job.spec.without_reboot:

@@ -6,7 +6,7 @@ The daemon asks so that it can refuse early, and the helper asks again, since it
 from dataclasses import replace
 
 from nanny_ops.machine.interface.plan import HookScript
-from nanny_ops.machine.interface.verbs import ScriptJob
+from nanny_ops.machine.interface.verbs import RollbackJob, ScriptJob
 from nanny_ops.machine.trust.policy import HOST, Policy, report
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 
@@ -33,8 +33,13 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     return _refusal_of_policy(policy, job)
 
 
-def _refusal_of_policy(policy: Policy, job: ScriptJob) -> str:
+def _refusal_of_policy(policy: Policy, job: ScriptJob | RollbackJob) -> str:
     return refuses_downgrade(report(policy, ""), HOST if job.vmid is None else str(job.vmid))
+
+
+def bounded_rollback(job: RollbackJob, policy: Policy) -> RollbackJob:
+    """Return a rollback that adds pins only if today's policy allows that, whatever it allowed during the patch."""
+    return replace(job, forbids_pins=bool(_refusal_of_policy(policy, job)))
 
 
 def bounded(job: ScriptJob, policy: Policy) -> ScriptJob:

@@ -34,7 +34,7 @@ HOST = "host"
 DEFAULT_FILE = Path("/etc/nanny-ops/policy.toml")
 #: Kinds of operations.
 PATCH, REBOOT, UPDATE, INVESTIGATION, PRUNE = "patch", "reboot", "update", "investigation", "prune"
-ROLLBACK, READINESS = "rollback", "readiness"
+ROLLBACK, READINESS, UNPIN = "rollback", "readiness", "unpin"
 #: What ``operations`` may list; a release upgrade is a patch that needs a permission of its own.
 OPERATIONS: tuple[str, ...] = (*get_args(Kind), RELEASE_UPGRADE)
 #: Operations allowed if the policy lists none: a policy written before other kinds existed does not allow those.
@@ -126,6 +126,10 @@ class Policy:
             return self.refuses_rollbacks() or self._refuses_target(target, changes=True)
         if operation == READINESS and operation not in self.operations:  # it is allowed where a dry run is
             return replace(self, scripts=None, own_scripts=None).refuses(mode="dry-run", target=target, sha256="")
+        if operation == UNPIN:  # a patch removes pins too, so this is allowed where a patch is
+            operations = self.operations | {PATCH} if operation in self.operations else self.operations
+            as_patch = replace(self, operations=operations, scripts=None, own_scripts=None)
+            return as_patch.refuses(mode="apply", target=target, sha256="")
         if operation not in self.operations:
             return _no_operation(operation)
         if operation == RELEASE_UPGRADE and target == HOST:

@@ -95,6 +95,8 @@ CLIENT_CHECK = "client-check"
 REGRESSION_CHECK = "regression-check"
 #: Pins held versions in the own apt of a target.
 PINS = "pins"
+#: Removes pins without a patch; this is a kind of order.
+UNPIN = "unpin"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -133,6 +135,7 @@ FEATURES: dict[str, str] = {
     CLIENT_CHECK: "nothing; the clients of a patched server are checked",
     REGRESSION_CHECK: "nothing; a patched target is observed for a week",
     PINS: "nothing; a harmful version is also kept from a guest's own apt",
+    UNPIN: "the removal of pins without a patch",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",

@@ -17,4 +17,4 @@ def describe(guest: GuestExclusion) -> list[str]:
     lines = [f"{name} {guest.exclusion.describe()}."]
     if guest.running:
         lines.append("A patch of it has already begun, and is not interrupted.")
-    return lines
+    return [*lines, guest.pins] if guest.pins else lines

@@ -22,6 +22,7 @@ def test_operations_and_collectors_are_built_from_the_context_alone(tmp_path: Pa
             "reboot",
             "restart",
             "rollback",
+            "unpin",
             "update",
         }
         assert {one(context).name for one in COLLECTORS} == {"metrics", "proxmox"}

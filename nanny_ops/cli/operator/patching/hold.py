@@ -304,7 +304,9 @@ def _print_release(
     if ended.version:
         following = "" if others else f" The next patch may install it on {ended.applies_to}."
         typer.echo(printable(f"{ended.label} is released.{following} {ended.reason}"))
-        if ended.pinned or ended.unpinned_on:
+        if ended.hint:
+            typer.echo(printable(ended.hint), err=True)
+        elif ended.pinned or ended.unpinned_on:  # a control plane before 0.9.0
             typer.echo("Its pin in apt goes with the next patch.", err=True)
     else:
         typer.echo(printable(f"{ended.package} is no longer held back for {_row(ended)['where']}."))

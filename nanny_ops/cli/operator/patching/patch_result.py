@@ -70,6 +70,8 @@ def show_ending(ending: Ending) -> None:
     if order is not None and ending.outcome != Outcome.ROLLED_BACK:
         details += _cautions(order, details)
         details += _applications_left(order)
+    if order is not None and order.pinned_fixes:
+        details.append(order.pinned_fixes)
     print_lines([f"{ending.label}: {_headline(ending)}."])
     print_lines(details, indent=2)
     if order is not None and order.mode != "apply":

@@ -187,6 +187,7 @@ def summary(operation: PatchOperation) -> dict[str, Any]:
         "reason": None if is_reason_said else operation.reason,
         "failure": wait and "\n".join(wait.failure),
         "what to do": "\n".join(wait.advice(vmid) if wait else _steps(operation)),
+        **({"pins": operation.pinned_fixes} if operation.pinned_fixes else {}),
         explained: operation.explanation and "\n".join(operation.explanation.lines()),
         "target": kept(operation),
         "exit code": operation.exit_code or None,

@@ -1,6 +1,6 @@
 """Exclude a guest from all schedules and fleet-wide patches, and include it again."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Annotated, Any, ClassVar
 
@@ -12,6 +12,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.gate import exclusion as guest_exclusion
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
+from nanny_ops.control.patching import unpin
 from nanny_ops.control.schedules import cover as schedule_cover
 from nanny_ops.control.state import Control
 from nanny_ops.protocol.exclusion import ExclusionRequest, GuestExclusion
@@ -42,13 +43,13 @@ async def exclude_guest(
     """Leave a guest alone: no schedule, rollout or batch patches it, also if it is planned. Needs the role operator."""
     now = control.clock()
 
-    def write(tx: Tx) -> Guest:
+    def write(tx: Tx) -> tuple[Guest, str]:
         guest = guest_exclusion.exclude(tx, person, key, body or ExclusionRequest(), now)
         schedule_cover.resolve_findings(tx, guest.team_id, now)
-        return guest
+        return guest, unpin.after_exclusion(tx, guest, now)
 
-    changed = await control.database.write(write)
-    return await control.database.read(lambda tx: _to_response(tx, changed, now))
+    changed, pins = await control.database.write(write)
+    return replace(await control.database.read(lambda tx: _to_response(tx, changed, now)), pins=pins)
 
 
 @router.delete("/{key}/exclusion", responses=MISSING)

@@ -1,7 +1,8 @@
-"""Which held versions a patch pins in its target's own apt, and which pins were last seen there."""
+"""Which versions are pinned in a target's own apt, when those pins end, and which pins were last seen there."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
 
 import msgspec
 
@@ -9,6 +10,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import pin_store
@@ -18,6 +20,8 @@ from nanny_ops.protocol.patch_report import PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
 ONLY_OURS = "The hold binds only nanny-ops, not the system's own updates."
+#: The pins of a search end when no patch has continued it for so long. A weekly schedule stays within that time.
+SEARCH_IDLE = timedelta(days=8)
 
 
 @dataclass(frozen=True)
@@ -27,6 +31,20 @@ class Pins:
     seen: list[str] = field(default_factory=list)
     #: What the patch was asked for that has left these; None if they have come or gone in another way.
     ordered: list[str] | None = None
+    #: The versions for which a patch or a pin removal has left these pins; None if the pins have another origin.
+    settled: list[str] | None = None
+    #: When their removal was ordered, until that has succeeded.
+    removal_at: datetime | None = None
+
+    def outlast(self, lasting: Collection[str]) -> bool:
+        """Return whether a removal that keeps only the ``lasting`` versions may change the pins.
+
+        The node also pins older versions and related packages, so ``seen`` alone does not show that.
+        """
+        ended = set(self.seen).difference(lasting)
+        if self.settled is None:
+            return bool(ended)
+        return bool(ended and set(self.settled).difference(lasting))
 
 
 def wanted(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> list[str]:
@@ -38,6 +56,36 @@ def wanted(tx: Tx, team_id: str, place: Place, spec: PatchSpec) -> list[str]:
     shared = [one for one in suspects.versions if one[0] in names and one not in suspects.held_once]
     on_trial = {*own.search.blamed, *own.search.pool}.difference(own.held, own.allowed)
     versions = {*suspects.on(place, [*own.held, *shared]), *on_trial}
+    return _as_pins(versions)
+
+
+def held(tx: Tx, team_id: str, place: Place) -> list[str]:
+    """Return the versions that are held on a target, of the packages that have a pin there."""
+    return _of_pinned_packages(tx, place, _held_versions(Suspects.of_team(tx, team_id), place))
+
+
+def lasting(tx: Tx, team_id: str, place: Place, now: datetime, *, with_search: bool) -> list[str]:
+    """Return the versions whose pins stay on a target: the held ones, and ``with_search`` those of an open search."""
+    suspects = Suspects.of_team(tx, team_id)
+    own, versions = suspects.of(place), _held_versions(suspects, place)
+    # With the release of its last hold, the admin has accepted the updates of the failed patch.
+    is_waived = bool(own.released or own.allowed) and versions.isdisjoint(own.search.held)
+    if with_search and not is_waived and now - own.placed_at < SEARCH_IDLE:
+        versions |= {one for pool in own.search.pools for one in pool.versions}.difference(own.allowed, own.released)
+    return _of_pinned_packages(tx, place, versions)
+
+
+def _held_versions(suspects: Suspects, place: Place) -> set[Version]:
+    shared = [one for one in suspects.versions if one not in suspects.held_once]
+    return set(suspects.on(place, [*suspects.of(place).held, *shared]))
+
+
+def _of_pinned_packages(tx: Tx, place: Place, versions: Iterable[Version]) -> list[str]:
+    pinned = {pin.split("=")[0] for pin in at(tx, place).seen}
+    return _as_pins(one for one in versions if one[0] in pinned)
+
+
+def _as_pins(versions: Iterable[Version]) -> list[str]:
     # The name of an application would pass for a package with an architecture.
     pins = (as_pin(name, version) for name, version in versions if is_for_package_manager(name))
     return sorted(filter(is_exact, pins))[:MAX_PINS]
@@ -67,11 +115,26 @@ def remember(tx: Tx, place: Place, spec: PatchSpec, report: PatchReport | None) 
     if (status := patch_status_store.find(tx, *place)) is None:
         return
     before, pins = _of(status), Pins(sorted(report.pins or ()))
-    if spec.mode == "apply" and spec.pins and not report.rolled_back:
-        pins = replace(pins, ordered=spec.pins)
+    if spec.pins_on_node is not None and (spec.pins or pins.seen) and not report.rolled_back:
+        # The job itself pins what it has downgraded and what dpkg has refused.
+        own = set(_as_pins(failure_history.of(status).held)).intersection(pins.seen)
+        names = {pin.split("=")[0] for pin in pins.seen}
+        settled = {pin for pin in spec.pins_on_node if pin.split("=")[0] in names} | own
+        pins = replace(pins, ordered=spec.pins or None, settled=sorted(settled))
     elif pins.seen == before.seen:
         return
-    if pins != before:
+    store(tx, place, pins)
+
+
+def at(tx: Tx, place: Place) -> Pins:
+    """Return the pins of a target."""
+    return _of(patch_status_store.find(tx, *place))
+
+
+def store(tx: Tx, place: Place, pins: Pins) -> None:
+    """Store the pins of a target that has a patch status."""
+    status = patch_status_store.find(tx, *place)
+    if status is not None and pins != _of(status):
         patch_status_store.put(tx, replace(status, body={**status.body, pin_store.KEY: msgspec.to_builtins(pins)}))
 
 

@@ -1,4 +1,4 @@
-"""Pins without a hold: a rollback pins all that it undoes, and a released version stays pinned until the next patch."""
+"""Pins without a hold: those of an open search, those that another pin needs, and those that await their removal."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
@@ -7,14 +7,18 @@ from dataclasses import dataclass
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.guests import naming
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import held_suspects
+from nanny_ops.control.patching.failure import held_suspects, pinning
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import package_store, pin_store
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.protocol.pins import as_pin
+from nanny_ops.protocol.agents.feature import UNPIN
+from nanny_ops.protocol.pins import PIN_FILE, as_pin
+
+ENDS_WITH_OTHER_HOLD = "These pins end with the hold of a related package; see 'nanny-ops hold list'."
 
 
 @dataclass(frozen=True)
@@ -23,8 +27,8 @@ class UnheldPins:
 
     target: Candidate
     packages: list[str]
-    #: The patch that removes these pins.
-    command: str
+    #: A sentence on how to remove these pins.
+    remedy: str
 
 
 def of_teams(tx: Tx, teams: Collection[str]) -> list[UnheldPins]:
@@ -38,20 +42,33 @@ def describe(found: Sequence[UnheldPins]) -> str:
         return ""
     packages = join_names(sorted({name for one in found for name in one.packages}))
     names = join_names([one.target.name for one in found])
-    where = f" on {found[0].target.name}" if len(found) > 1 else ""
-    return (
-        f"Still pinned on {names} by nanny-ops until the next patch, and so skipped by apt: {packages}. "
-        f"To end that{where} now, run '{found[0].command}'."
-    )
+    return f"Still pinned on {names} by nanny-ops, and so skipped by apt: {packages}. {found[0].remedy}"
+
+
+def targets_with_pins(tx: Tx, team_id: str) -> list[Candidate]:
+    """Return the hosts and existing guests on which pins were last seen."""
+    seen = pin_store.seen(tx, team_id)
+    targets = [one for one in selection.all_candidates(tx, team_id) if one.place in seen] if seen else []
+    patch_status_store.get_many(tx, [team_id], {one.place for one in targets})  # one query instead of one for each
+    return [one for one in targets if not (one.guest and (one.guest.gone_at or one.guest.template))]
 
 
 def _of_team(tx: Tx, team_id: str) -> Iterator[UnheldPins]:
     packages = _packages(tx, team_id)
-    for target in selection.all_candidates(tx, team_id) if packages else ():
-        if target.place not in packages or (target.guest and (target.guest.gone_at or target.guest.template)):
-            continue
-        command = f"nanny-ops patch {naming.of_target(tx, team_id, target.place, target.name)}"
-        yield UnheldPins(target, packages[target.place], command)
+    for target in targets_with_pins(tx, team_id) if packages else ():
+        if target.place in packages:
+            yield UnheldPins(target, packages[target.place], _remedy(tx, team_id, target))
+
+
+def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
+    pins = pinning.at(tx, target.place)
+    if pins.settled and not pins.outlast(pinning.held(tx, team_id, target.place)):
+        return ENDS_WITH_OTHER_HOLD
+    named = naming.of_target(tx, team_id, target.place, target.name)
+    if target.agent is None or UNPIN not in target.agent.features:
+        return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or delete {PIN_FILE} there."
+    where = f"--guest {named}" if target.guest else target.name
+    return f"To remove the pins without a hold from {target.name} now, run 'nanny-ops order run unpin {where}'."
 
 
 def _packages(tx: Tx, team_id: str) -> dict[Place, list[str]]:

@@ -9,6 +9,12 @@ from nanny_ops.control.db.tables.patch import upkeep
 KEY = "pins"
 
 
+def teams(tx: Tx) -> list[str]:
+    """Return the teams that have a target with pins."""
+    query = select(upkeep.c.team_id).where(upkeep.c.body[KEY, "seen", 0].as_string().is_not(None)).distinct()
+    return list(tx.connection.execute(query).scalars())
+
+
 def seen(tx: Tx, team_id: str) -> dict[tuple[str, str], set[str]]:
     """Return them by scope and target, for those that have any."""
     stored = upkeep.c.body[KEY]

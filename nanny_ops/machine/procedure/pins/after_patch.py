@@ -1,7 +1,8 @@
 """Choose and write the pins at the end of a patch job, which is after its rollback.
 
 An order names the held versions. It gets a new pin only for a version that this job has seen offered, so no order can
-keep a future fix away. A rollback pins all that it has undone: none of that is cleared yet, and no patch may follow.
+keep a future fix away. A rollback pins all that it has undone: none of that is cleared yet. The control plane
+removes those pins when the search for the faulty update ends.
 """
 
 from collections.abc import Sequence
@@ -48,13 +49,15 @@ def settle(context: JobContext, notes: Notes, changes: Sequence[PackageChange]) 
         content = chosen(plan, notes, [*harmful, *installed] if facts.rolled_back and not is_acquitted else harmful)
         if content.add or notes.pins is not None:  # else there is nothing to write, and a call takes a second
             try:
-                pins = pin_file.write(context.target, content)
+                pins = pin_file.write(context.target, content, context.notes.append)
             except MachineError as error:
                 context.notes.append(pin_file.failure(error))
     undone = set(installed).intersection(pins or ())
     if facts.rolled_back and len(undone) > 1:  # the list of holds has only the suspects among them
         updates = counted(len(undone), "update")
-        context.notes.append(f"All {updates} that were undone got a pin, so that apt skips them until the next patch.")
+        context.notes.append(
+            f"All {updates} that were undone got a pin, so that apt skips them while the cause is unknown."
+        )
     context.journal.note_in_memory(pins=pins)
     record = Record(context.directory.parent, context.job.vmid)
     try:

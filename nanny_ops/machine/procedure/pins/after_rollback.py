@@ -3,33 +3,57 @@
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.interface.verbs import RollbackJob
 from nanny_ops.machine.procedure.pins import pin_file
+from nanny_ops.machine.procedure.pins.pin_file import Content
 from nanny_ops.machine.procedure.pins.record import Record
 from nanny_ops.machine.procedure.target_query import Commands
 from nanny_ops.machine.proxmox.task import Pace
+from nanny_ops.protocol.text.plural import first_of
 
 #: Seconds until a guest that has just started must run programs, and between two attempts.
 PATIENCE, PAUSE = 120.0, 5.0
+#: Pins that a result names.
+NAMED = 5
+FORBIDDEN = "The node's policy forbids new pins, so apt in the guest may install the undone updates again."
 
 
-def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pace: Pace) -> str:
-    """Write the pin file of a guest that has just been started; return a sentence if that has failed."""
+class Settled(NamedTuple):
+    """The pins that a guest has after its rollback, as far as they were read, and a sentence for the result."""
+
+    pins: list[str]
+    remark: str
+
+
+def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pace: Pace) -> Settled:
+    """Write the pin file of a guest that has just been started; the snapshot may have restored pins that have ended."""
     record = Record(jobs_dir, job.vmid)
     content = record.after_rollback(job.operation_id)
-    if content is None or not content.add:
-        return ""
+    if content is None or not (content.add or content.keep):
+        return Settled([], "")
+    if job.forbids_pins:
+        content = Content(keep=[*content.keep, *content.add])
+    warnings: list[str] = []
+    try:
+        pins = _when_ready(lambda: pin_file.write(inside(), content, warnings.append), pace)
+    except MachineError as error:
+        return Settled([], pin_file.failure(error))
+    with suppress(OSError):  # the check that follows each rollback stores them too
+        record.note_seen(pins)
+    remarks = [f"Pinned in its apt: {first_of(pins, NAMED)}."] if pins else []
+    remarks += warnings
+    return Settled(pins, " ".join(remarks if content.add else [FORBIDDEN, *remarks]))
+
+
+def _when_ready(write: Callable[[], list[str]], pace: Pace) -> list[str]:
     until = pace.tick() + PATIENCE
     while True:
         try:
-            pins = pin_file.write(inside(), content)
-        except MachineError as error:
+            return write()
+        except MachineError:
             if pace.tick() >= until:
-                return pin_file.failure(error)
+                raise
             pace.sleep(PAUSE)
-        else:
-            with suppress(OSError):  # the check that follows each rollback stores them too
-                record.note_seen(pins)
-            return ""

@@ -45,6 +45,7 @@ ORDERS = {
     "reboot": ("reboot", {"reason": ""}),
     "restart": ("restart", {"unit": "nginx.service"}),
     "rollback": ("rollback", {"snapshot": "nanny-1"}),
+    "unpin": ("unpin", {"keep": []}),
 }
 #: These are for a host or for the control plane; the steps of a parent are among the orders above.
 WITHOUT_GUEST = {"update", "drain", "generation", "synthetic", "playbook", "run", "maintenance", "rollout", "downgrade"}

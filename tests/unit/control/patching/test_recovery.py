@@ -48,6 +48,7 @@ RECORDS: dict[str, dict[str, Any]] = {
     "restart": {**GENERIC, "spec": {"unit": "cron", "timeout_seconds": 600}},
     "rollback": {**GENERIC, **GUEST, "spec": {"snapshot": "nanny-1", "made_before": "p", "timeout_seconds": 600}},
     "readiness": {**GENERIC, **GUEST, "spec": {"timeout_seconds": 600}},
+    "unpin": {**GENERIC, **GUEST, "spec": {"keep": [], "timeout_seconds": 300}},
     "drain": {**GENERIC, "spec": {"action": "restore", "timeout_seconds": 600}},
 }
 

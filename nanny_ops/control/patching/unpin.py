@@ -1,0 +1,198 @@
+"""Orders that remove the apt pins whose search or hold has ended, so that no pin waits for the next patch."""
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from nanny_ops.control.accounts.principal import Person
+from nanny_ops.control.agents import policies
+from nanny_ops.control.agents.agent_service import is_silent
+from nanny_ops.control.agents.store.agent_store import Agent
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet import left_alone
+from nanny_ops.control.fleet.selection import Candidate
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.fleet.store.proxmox_store import Guest
+from nanny_ops.control.guests import naming
+from nanny_ops.control.orders import order_service
+from nanny_ops.control.orders import target as order_target
+from nanny_ops.control.orders.order_kind import Draft, OrderKind
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import held_versions, pinning, unheld_pins
+from nanny_ops.control.patching.store import observation_store, pin_store
+from nanny_ops.control.support.name_list import join_names
+from nanny_ops.errors import Conflict, NannyError
+from nanny_ops.protocol.agents.feature import UNPIN
+from nanny_ops.protocol.logic import target_key
+from nanny_ops.protocol.operation import AckAnswer, Outcome
+from nanny_ops.protocol.order import Order, OrderResult
+from nanny_ops.protocol.pins import PIN_FILE, UnpinRequest, from_output
+from nanny_ops.protocol.text.plural import first_of
+
+#: The author of the orders that the control plane places by itself.
+AUTHOR = "nanny-ops"
+TIMEOUT_SECONDS = 300
+#: Pins that a sentence names.
+NAMED = 5
+#: The pause after an order that has failed. It does not divide a day, so that the attempts reach a policy's times.
+RETRY_AFTER = timedelta(hours=5)
+
+
+@dataclass(frozen=True, kw_only=True)
+class UnpinSpec:
+    """The stored request; all pins that are not in ``keep`` are removed."""
+
+    keep: list[str]
+    #: Whether the pins of an open search are kept.
+    with_search: bool = False
+    timeout_seconds: int = TIMEOUT_SECONDS
+
+
+class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
+    """Removes pins from a host or a guest. An order of a user also removes the pins of a search that is still open."""
+
+    name = UNPIN
+    noun = "pin removal"
+    request = UnpinRequest
+    lifetime = timedelta(hours=1)
+    uncancellable = "The pins are already being removed."
+
+    def draft(self, tx: Tx, person: Person, agent: Agent, request: UnpinRequest, now: datetime) -> Draft:
+        """Check the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
+        target = order_target.find(tx, agent, request.vmid)
+        _require_allowed(tx, agent, target.vmid, now)
+        place = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
+        is_searching = person.id == AUTHOR and left_alone.exclusion_of(target.guest, now) is None
+        keep = pinning.lasting(tx, agent.team_id, place, now, with_search=is_searching)
+        spec = {"keep": keep, "with_search": is_searching, "timeout_seconds": TIMEOUT_SECONDS}
+        return Draft(target=target.name, vmid=target.vmid, spec=spec)
+
+    def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
+        """Check the agent and its policy. Raises Conflict."""
+        _require_allowed(tx, agent, order.vmid, now)
+        return order
+
+    def on_lease(self, tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[StoredOrder, str]:
+        """Also keep the pins that a patch has added while the order waited."""
+        del amends  # every agent that knows this kind accepts the change
+        spec, place = order.request_as(UnpinSpec), status_update.place(tx, order)
+        lasting = pinning.lasting(tx, order.team_id, place, now, with_search=spec.with_search)
+        return order.with_request(replace(spec, keep=sorted({*spec.keep, *lasting}))), ""
+
+    def amend(self, order: StoredOrder, answer: AckAnswer) -> AckAnswer:
+        """Add the pins to keep."""
+        return replace(answer, pins=order.request_as(UnpinSpec).keep)
+
+    def on_result(self, tx: Tx, order: StoredOrder, result: OrderResult, now: datetime) -> None:
+        """Store the pins that remain."""
+        del now
+        if order.outcome == Outcome.OK and order.guest_id is None:
+            remaining = pinning.Pins(from_output(result.output), settled=order.request_as(UnpinSpec).keep)
+            pinning.store(tx, status_update.place(tx, order), remaining)
+
+    def is_quiet(self, order: StoredOrder) -> bool:
+        """Send no message about an automatic order; the run report lists the security updates that stay pinned."""
+        return order.created_by == AUTHOR
+
+
+KIND = UnpinKind()
+
+
+def find_due(tx: Tx, now: datetime) -> list[Candidate]:
+    """Return the targets of all teams that have pins to remove, and that can take the order now."""
+    targets = [one for team_id in pin_store.teams(tx) for one in _with_ended_pins(tx, team_id, now)]
+    busy = {(order.agent_id, order.target) for order in observation_store.open_orders(tx)} if targets else set()
+    return [
+        target
+        for target in targets
+        if target.agent and (target.agent.id, target.target) not in busy and not _obstacle(tx, target, now)
+        if (tried_at := pinning.at(tx, target.place).removal_at) is None or now - tried_at >= RETRY_AFTER
+    ]
+
+
+def sweep(tx: Tx, now: datetime) -> list[StoredOrder]:
+    """Order the removals that are due."""
+    tx.lock("unpin")  # another control plane may be placing the same orders
+    placed = [_place(tx, target, now) for target in find_due(tx, now)]
+    return [order for order in placed if isinstance(order, StoredOrder)]
+
+
+def remove_now(tx: Tx, team_id: str, places: Collection[Place], now: datetime) -> str:
+    """Order the removal of the pins that have ended on some targets; return sentences on that, empty without any."""
+    ordered, staying = [], dict[str, list[str]]()
+    for target in _with_ended_pins(tx, team_id, now):
+        if target.place in places:
+            placed = _obstacle(tx, target, now) or _place(tx, target, now)
+            if isinstance(placed, str):
+                staying.setdefault(placed, []).append(target.name)
+            else:
+                ordered.append(target.name)
+    sentences = [f"The apt pins that have ended are being removed from {join_names(ordered)}."] if ordered else []
+    for obstacle, names in staying.items():
+        sentences.append(f"The apt pins that have ended stay on {join_names(names)} for now. {obstacle}")
+    if staying:
+        sentences.append(f"The next patch removes them. To remove all pins by hand, delete {PIN_FILE} there.")
+    return " ".join(sentences)
+
+
+def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
+    """Remove the pins of the search on an excluded guest, since no run continues it; return sentences on its pins."""
+    place = (guest.scope, f"{guest.kind}:{guest.vmid}")
+    if not (seen := pinning.at(tx, place).seen):
+        return ""
+    held = pinning.held(tx, guest.team_id, place)
+    others = first_of([pin for pin in seen if pin not in held], NAMED)
+    sentences = [f"Pinned in its apt without a hold: {others}."] if others else []
+    sentences.append(remove_now(tx, guest.team_id, [place], now))
+    if held:
+        named = naming.in_command(tx, guest.team_id, *place)
+        command = held_versions.release_command([(held[0].split("=")[0], held[0].split("=")[1])], "--guest", named)
+        sentences.append(f"Held versions stay pinned: {first_of(held, NAMED)}. To release one, run: {command}")
+    return " ".join(filter(None, sentences))
+
+
+def _with_ended_pins(tx: Tx, team_id: str, now: datetime) -> list[Candidate]:
+    found = []
+    for target in unheld_pins.targets_with_pins(tx, team_id):
+        is_searching = left_alone.exclusion_of(target.guest, now) is None
+        lasting = pinning.lasting(tx, team_id, target.place, now, with_search=is_searching)
+        if pinning.at(tx, target.place).outlast(lasting):
+            found.append(target)
+    return found
+
+
+def _obstacle(tx: Tx, target: Candidate, now: datetime) -> str:
+    """Return why a target cannot take the order now; empty if it can."""
+    guest, agent = target.guest, target.agent
+    if agent is None or is_silent(agent, now):
+        return "No agent reports for its node."
+    if guest is not None and (guest.status != "running" or guest.unknown_since):
+        return "The guest is not running."
+    try:
+        _require_allowed(tx, agent, guest.vmid if guest else None, now)
+    except Conflict as error:
+        return error.message
+    return ""
+
+
+def _place(tx: Tx, target: Candidate, now: datetime) -> StoredOrder | str:
+    """Return the new order, or the reason for which it was refused."""
+    assert target.agent is not None  # noqa: S101  its absence is an obstacle
+    pinning.store(tx, target.place, replace(pinning.at(tx, target.place), removal_at=now))
+    person = Person(AUTHOR, AUTHOR, AUTHOR, is_admin=False, roles={target.agent.team_id: "operator"})
+    request = UnpinRequest(agent_id=target.agent.id, vmid=target_key.parse(target.target).in_request)
+    try:
+        return order_service.place(tx, person, "unpin", request, "", now)[0]
+    except NannyError as error:
+        return error.message
+
+
+def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
+    """Raise Conflict if the agent is too old, or its policy allows no patch of the target."""
+    if UNPIN not in agent.features:
+        raise Conflict(f"The agent on {agent.hostname} is too old to remove pins without a patch; update it.")
+    policy = policies.get_policy(tx, agent)
+    operation = UNPIN if policy is not None and UNPIN in (policy.operations or ()) else "patch"
+    policies.require_allowed(tx, agent, operation, vmid, now, mode="apply")
