@@ -74,6 +74,18 @@ class Votes:
     total: Amount
     needed: Amount
     own: Amount
+    #: The present votes of the QDevice; 0 from agents before 0.9.0.
+    qdevice: Amount = 0
+    #: Whether the QDevice runs on this node or in one of its guests. Only the check before a reboot reads this, and
+    #: only if quorum depends on the QDevice.
+    qdevice_is_local: bool = False
+    #: The guest of this node in which the QDevice runs.
+    qdevice_guest: Amount | None = None
+
+    @property
+    def after_reboot(self) -> int:
+        """Return the votes that remain while this node is down."""
+        return self.total - self.own - (self.qdevice if self.qdevice_is_local else 0)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -185,7 +197,8 @@ class ClusterReading:
     guests: Annotated[list[DrainGuest], MaxLen(2 * MAX_GUESTS)]
     #: Whether the HA manager moves guests to nodes with less load.
     rebalancing: bool = False
-    #: Whether HA manages any guest of the cluster; read only if it cannot spare this node's votes, null if unknown.
+    #: Whether HA could reset another node that loses quorum. It is read only if the cluster cannot spare this node's
+    #: votes, and is null if unknown.
     has_ha: bool | None = None
     #: Settings that an earlier maintenance has changed and not undone; the next restoration of the node undoes them.
     left_over: Names = field(default_factory=list)
@@ -197,7 +210,8 @@ class ClusterReading:
 class DrainResult(OrderResult):
     """The result of a drain order; only ``check`` has a whole reading.
 
-    That of ``reboot-check`` has only gates, and the others say where the guests are and which settings are changed.
+    The reading of ``reboot-check`` has the closed gates and, from agents of 0.9.0 on, the votes. The other readings say
+    where the guests are and which settings are changed.
     """
 
     reading: ClusterReading | None = None

@@ -222,7 +222,8 @@ class _Access(ClusterAccess):
         del accept
         match argv:
             case ("pvecm", "status"):
-                return pvecm.status(self.admin.get("cluster/status"), 1, datetime.fromtimestamp(self.pve.time, UTC))[0]
+                rows, now = self.admin.get("cluster/status"), datetime.fromtimestamp(self.pve.time, UTC)
+                return pvecm.status(rows, 1, now, qdevice=bool(self.pve.state.qdevice))[0]
             case ("ha-manager", "crm-command", "node-maintenance", "enable", node):
                 self.pve.state.ha_maintenance.add(node)
             case ("ha-manager", "crm-command", "node-maintenance", "disable", node):
@@ -230,6 +231,9 @@ class _Access(ClusterAccess):
             case ("ceph", "osd", "ok-to-stop", *numbers):
                 if refusal := self.pve.ceph().why_not_stop([f"osd.{number}" for number in numbers]):
                     raise ProxmoxError(f"'{' '.join(argv)}' failed: Error EBUSY: {refusal}")
+            case ("ceph", "mds", "ok-to-stop", *names):
+                if not self.pve.ceph().running("mds", [f"mds.{name}" for name in names]):
+                    raise ProxmoxError(f"'{' '.join(argv)}' failed: Error EBUSY: insufficient standby MDS daemons")
             case _:
                 raise AssertionError(argv)
         return ""

@@ -232,10 +232,14 @@ def _quorum(reading: ClusterReading, *, rebooting: bool, allow_loss: bool) -> Ga
     if rebooting and not (allow_loss and reading.has_ha is False):
         other = {
             False: f"Or use --allow-quorum-loss. {QUORUM_LOSS}",
-            True: "--allow-quorum-loss is refused, since a node with HA guests resets itself without quorum.",
+            True: "--allow-quorum-loss is refused: without quorum, a node with an armed HA watchdog resets itself.",
             None: "--allow-quorum-loss needs a newer agent, which reports whether HA is in use.",
         }[reading.has_ha]
-        return gate("quorum", [f"{count}; add a node or a QDevice, or patch with --reboot never.", other], "failed")
+        return gate(
+            "quorum",
+            [f"{count}; add a node or a QDevice outside the cluster, or patch with --reboot never.", other],
+            "failed",
+        )
     missing = f"Only {votes.total} of {counted(votes.expected, 'vote')} {'is' if votes.total == 1 else 'are'} present."
     return gate("quorum", [missing] if votes.total < votes.expected else [])
 

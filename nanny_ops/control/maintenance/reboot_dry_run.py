@@ -11,6 +11,7 @@ from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Database, Tx
 from nanny_ops.control.dependencies import node_storage
 from nanny_ops.control.fleet import shared_services
+from nanny_ops.control.fleet.store import inventory_store
 from nanny_ops.control.maintenance.drain import reading_of
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.order_kind import Draft
@@ -18,7 +19,7 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import REBOOT_CHECK
-from nanny_ops.protocol.drain import DrainSpec
+from nanny_ops.protocol.drain import ClusterReading, DrainSpec
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.operation import OPEN
 
@@ -62,15 +63,33 @@ def answer(tx: Tx, check: StoredOrder | None, agent: Agent, now: datetime, *, fo
     reading = reading_of(check) if check else None
     of_node = node_reboot.objection(reading.gates) if reading else ""
     objection = f"{of_node} {node_storage.reboot_objection(tx, agent)}".strip()
+    quorum = _about_quorum(tx, agent, reading)
     if objection and not force:
         advice = node_reboot.how_to_force(f"{agent.hostname} --host")
-        raise Conflict(f"The reboot of {agent.hostname} would be refused. {objection} {advice}")
+        raise Conflict(_joined(f"The reboot of {agent.hostname} would be refused.", objection, quorum, advice))
     if reading is None:
-        unknown = f"{objection or node_reboot.UNKNOWN} {check.reason if check else _why_not_asked(agent, now)}"
+        cause = check.reason if check else _why_not_asked(agent, now)
+        unknown = _joined(objection or node_reboot.UNKNOWN, cause, quorum)
         if check is not None and not force and shared_services.of(tx, agent).bind_nodes:
             raise Conflict(f"{unknown} Try again later.")
         return unknown
-    return objection or "At present the reboot takes no data of Ceph offline, and HA would fence no other node."
+    if objection:
+        return _joined(objection, quorum)
+    return _joined(quorum, "At present the reboot takes no data of Ceph offline, and HA would fence no other node.")
+
+
+def _about_quorum(tx: Tx, agent: Agent, reading: ClusterReading | None) -> str:
+    """Return whether quorum would be lost; empty if the node's refusal already says so."""
+    if reading and any(gate.name == "quorum" and gate.state != "unknown" for gate in reading.gates):
+        return ""
+    votes = reading.votes if reading else None
+    if votes is None and len(inventory_store.node_names(tx, agent.cluster_pk or agent.id)) == 1:
+        return "The cluster has no other node that could lose quorum."
+    return node_reboot.quorum_forecast(votes)
+
+
+def _joined(*sentences: str) -> str:
+    return " ".join(filter(None, sentences))
 
 
 def _end(tx: Tx, placed: StoredOrder, now: datetime) -> StoredOrder:

@@ -17,13 +17,16 @@ STANDALONE = "Error: Corosync config '/etc/pve/corosync.conf' does not exist - i
 NO_QUORUM = 2
 
 
-def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> tuple[str, int]:
+def status(
+    rows: list[dict[str, Any]], config: int, now: datetime.datetime, *, qdevice: bool = False
+) -> tuple[str, int]:
     """Return what ``pvecm status`` prints, and its exit code. Raises Refused outside a cluster."""
     cluster, nodes = _parts(rows)
     local = next(node for node in nodes if node["local"])
     online = [node for node in nodes if node["online"]]
-    quorum, quorate = len(nodes) // 2 + 1, bool(cluster["quorate"])
-    votes = len(online) if quorate or len(online) < quorum else quorum - 1
+    expected, present = len(nodes) + qdevice, len(online) + qdevice
+    quorum, quorate = expected // 2 + 1, bool(cluster["quorate"])
+    votes = present if quorate or present < quorum else quorum - 1
     sections = [
         ("Cluster information", [("Name:", cluster["name"]), ("Config Version:", config), ("Transport:", "knet")]),
         (
@@ -31,7 +34,7 @@ def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> t
             [
                 ("Date:", f"{now:%a %b %e %H:%M:%S %Y}"),
                 ("Quorum provider:", "corosync_votequorum"),
-                ("Nodes:", votes),
+                ("Nodes:", votes - qdevice),
                 ("Node ID:", f"0x{local['nodeid']:08x}"),
                 ("Ring ID:", "1.e"),
                 ("Quorate:", "Yes" if quorate else "No"),
@@ -40,8 +43,8 @@ def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> t
         (
             "Votequorum information",
             [
-                ("Expected votes:", len(nodes)),
-                ("Highest expected:", len(nodes)),
+                ("Expected votes:", expected),
+                ("Highest expected:", expected),
                 ("Total votes:", votes),
                 ("Quorum:", f"{quorum} {' ' if quorate else 'Activity blocked'}"),
                 ("Flags:", "Quorate " if quorate else ""),
@@ -52,6 +55,7 @@ def status(rows: list[dict[str, Any]], config: int, now: datetime.datetime) -> t
     text = "".join(_section(head, pairs) for head, pairs in sections)
     seen = online if quorate else [local]
     rows_of = [f"0x{n['nodeid']:08x}          1 {n['ip']}{' (local)' if n['local'] else ''}\n" for n in seen]
+    rows_of += ["0x00000000          1            Qdevice\n"] * qdevice
     return text + _members() + "".join(rows_of), 0 if quorate else NO_QUORUM
 
 
@@ -103,7 +107,8 @@ def perform(client: LabClient, program: str, words: list[str]) -> int:
         print(nodes(rows), end="")
         return 0
     config = next((row.get("version", 0) for row in rows if row["type"] == "cluster"), 0)
-    text, code = status(rows, config, datetime.datetime.now().astimezone())
+    qdevice = bool(client.ask("GET", "/cluster/config/qdevice"))
+    text, code = status(rows, config, datetime.datetime.now().astimezone(), qdevice=qdevice)
     print(text, end="")
     return code
 

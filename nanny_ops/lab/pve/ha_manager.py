@@ -32,6 +32,8 @@ MIN_ROUND = 0.02
 PAUSE = 0.5
 #: Seconds that a guest gets to shut down unless the stop names others.
 SHUTDOWN = 60
+#: Rounds for which a local manager stays active after its last resource.
+IDLE_ROUNDS = 60
 MOVING = ("migrate", "relocate", "request_start_balance")
 
 
@@ -63,6 +65,8 @@ class Manager:
     def act(self) -> None:
         """Perform what the last round has decided, then read the wanted states."""
         cluster = self.api.cluster
+        if cluster.ha_disarmed:
+            return
         for resource in list(cluster.ha.values()):
             if resource.managed == (resource.state == "ignored"):
                 added = "request_start" if resource.wanted == "started" else "request_stop"
@@ -73,6 +77,10 @@ class Manager:
         started = [item for item in list(cluster.ha.values()) if item.state in ("started", *MOVING)]
         busy = {guest.node for item in started if (guest := cluster.guests.get(item.vmid))}
         cluster.ha_draining = cluster.ha_maintenance | (cluster.ha_draining & busy)
+        # A manager in maintenance mode releases its watchdog as soon as its resources have left.
+        counted_down = {node: left - 1 for node, left in cluster.ha_watchdog_rounds.items() if left > 1}
+        kept = {node: left for node, left in counted_down.items() if node not in cluster.ha_maintenance}
+        cluster.ha_watchdog_rounds = kept | dict.fromkeys(busy, IDLE_ROUNDS)
 
     def _each(self, step: Callable[[HaResource, Guest], None]) -> None:
         """Visit the managed resources; others may remove one, or its guest, at any time."""

@@ -9,6 +9,7 @@ from nanny_ops.machine.proxmox.row import Row
 from nanny_ops.protocol.text.plural import counted, first_of
 
 NAMED = 3
+_DAEMONS = {"osd": "OSDs", "mds": "metadata servers"}
 
 
 @dataclass(frozen=True)
@@ -34,7 +35,7 @@ def objection(cluster: ClusterAccess, status: Row) -> Objection | None:
     }
     if found := _for_monitors(cluster, status, own["mon"]) or _for_osds(cluster, status, own["osd"]):
         return found
-    if refusal := _refusal(cluster, "mds", own["mds"]):
+    if refusal := _refusal(cluster, "mds", own["mds"]) or _joint_refusal(cluster, "mds", own["mds"]):
         has_others = any(name not in own["mds"] for name, _host in hosts["mds"])
         return Objection(refusal, "" if has_others else "Add a metadata server on another node")
     return None
@@ -55,14 +56,7 @@ def _for_monitors(cluster: ClusterAccess, status: Row, own: list[str]) -> Object
 def _for_osds(cluster: ClusterAccess, status: Row, own: list[str]) -> Objection | None:
     if own and not status.get("mgrmap", {}).get("available", True):  # the question would time out
         raise ProxmoxError("Without a manager, Ceph cannot say whether it can spare OSDs; start ceph-mgr.")
-    reason = _refusal(cluster, "osd", own)
-    if not reason and len(own) > 1:  # the API takes one at a time, and a pool may keep several copies on one node
-        try:
-            cluster.output("ceph", "osd", "ok-to-stop", *own)
-        except ProxmoxError as error:
-            if "EBUSY" not in error.message:
-                raise
-            reason = f"Ceph cannot spare all OSDs of this node at once: {error.message}."
+    reason = _refusal(cluster, "osd", own) or _joint_refusal(cluster, "osd", own)
     if not reason:
         return None
     # Before and after the question, since an OSD may have failed or come back meanwhile.
@@ -83,4 +77,17 @@ def _refusal(cluster: ClusterAccess, service: str, names: list[str]) -> str:
         answer = cluster.api.get(f"nodes/{cluster.node}/ceph/cmd-safety", service=service, id=name, action="stop")
         if not answer["safe"]:
             return f"Ceph cannot spare {service}.{name}: {answer.get('status') or 'it gives no reason'}."
+    return ""
+
+
+def _joint_refusal(cluster: ClusterAccess, service: str, names: list[str]) -> str:
+    """Ask about all daemons at once; the API takes one at a time, and counts on the others of the same node."""
+    if len(names) < 2:
+        return ""
+    try:
+        cluster.output("ceph", service, "ok-to-stop", *names)
+    except ProxmoxError as error:
+        if "EBUSY" not in error.message:
+            raise
+        return f"Ceph cannot spare all {_DAEMONS[service]} of this node at once: {error.message}."
     return ""

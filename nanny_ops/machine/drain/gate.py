@@ -19,6 +19,7 @@ _TASKS = re.compile(
 )
 _VOTES = re.compile(r"^(Expected votes|Total votes|Quorum): +(\d+)", re.MULTILINE)
 _OWN_VOTES = re.compile(r"^ *0x[0-9a-f]+ +(\d+) .*\(local\)", re.MULTILINE)
+_QDEVICE_VOTES = re.compile(r"^ *0x0+ +(\d+) +Qdevice\b", re.MULTILINE)
 
 
 def read_gates(cluster: ClusterAccess, *, rebooting: bool = True) -> list[Gate]:
@@ -121,4 +122,10 @@ def read_votes(cluster: ClusterAccess) -> Votes | None:
     votes, own = {name: int(value) for name, value in _VOTES.findall(text)}, _OWN_VOTES.search(text)
     if len(votes) != 3 or own is None:
         raise ProxmoxError("'pvecm status' shows no votes; is corosync running?")
-    return Votes(expected=votes["Expected votes"], total=votes["Total votes"], needed=votes["Quorum"], own=int(own[1]))
+    return Votes(
+        expected=votes["Expected votes"],
+        total=votes["Total votes"],
+        needed=votes["Quorum"],
+        own=int(own[1]),
+        qdevice=sum(map(int, _QDEVICE_VOTES.findall(text))),
+    )

@@ -10,6 +10,7 @@ from nanny_ops.machine.drain.cluster_access import ClusterAccess
 from nanny_ops.machine.drain.gate import read_gates, read_votes
 from nanny_ops.machine.drain.guest_config import with_config
 from nanny_ops.machine.drain.journal import MOVING, Journal
+from nanny_ops.machine.drain.reboot_check import fencing_risk
 from nanny_ops.machine.proxmox.guest import replications
 from nanny_ops.machine.proxmox.row import Row, Rows, describe_unexpected
 from nanny_ops.protocol.drain import ClusterReading, DrainGuest, DrainPeer, FailingReplication, HaRules, machine_version
@@ -35,7 +36,7 @@ def read(
     return ClusterReading(
         node=cluster.node,
         votes=votes,
-        has_ha=bool(ha_status.read(cluster.api).resources) if indispensable else None,
+        has_ha=bool(fencing_risk(cluster)) if indispensable else None,
         gates=read_gates(cluster, rebooting=rebooting),
         peers=_with_cpus(cluster, peers) if any(guest.host_cpu for guest in guests) else peers,
         guests=guests,

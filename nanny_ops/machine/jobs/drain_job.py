@@ -15,7 +15,7 @@ from nanny_ops.machine.procedure import access
 from nanny_ops.machine.proxmox.pvesh import Pvesh
 from nanny_ops.machine.proxmox.row import PARSE_ERRORS, describe_unexpected
 from nanny_ops.machine.proxmox.task import PACE, Pace
-from nanny_ops.protocol.drain import ClusterReading, DrainSpec, spec_problem
+from nanny_ops.protocol.drain import DrainSpec, spec_problem
 from nanny_ops.protocol.operation import Outcome
 
 _FAILURES = (MachineError, OSError, *PARSE_ERRORS)
@@ -55,8 +55,7 @@ def _connect_within(seconds: float, connect: _Connect, settings: ProxmoxAccess, 
 def execute(directory: Path, spec: DrainSpec, cluster: ClusterAccess) -> JobResult:
     """Do what a spec says. A check that fails is ``blocked``, since it has changed nothing and is tried again."""
     if spec.action == "reboot-check":
-        answer = ClusterReading(node="", votes=None, gates=reboot_check.closed_gates(cluster), peers=[], guests=[])
-        return JobResult(outcome=Outcome.OK.value, reason="", reading=answer)
+        return JobResult(outcome=Outcome.OK.value, reason="", reading=reboot_check.dry_run(cluster))
     try:
         journal = Journal(directory.parent, spec.maintenance_id)
         if spec.action == "check":

@@ -102,11 +102,15 @@ def current(api: Api, call: Call) -> Any:
     rows: list[Row] = [
         {"id": "quorum", "type": "quorum", "node": call.answering, "status": text, "quorate": int(cluster.quorate)}
     ]
+    in_use = bool(cluster.ha or cluster.ha_watchdog_rounds)
     if cluster.release != "8.4":
-        armed, watchdog = ("armed", "active") if cluster.ha else ("standby", "standby")
+        armed, watchdog = ("armed", "active") if in_use else ("standby", "standby")
         status = {"status": f"{armed} (CRM watchdog {watchdog})", "armed-state": armed}
+        if cluster.ha_disarmed:
+            text = "disarmed, resource mode: freeze (CRM watchdog released)"
+            status = {"status": text, "armed-state": "disarmed", "resource_mode": "freeze"}
         rows.append({"id": "fencing", "type": "fencing", "node": call.answering} | status)
-    return rows + (_managing(cluster, int(call.now)) if cluster.ha else [])
+    return rows + (_managing(cluster, int(call.now)) if in_use else [])
 
 
 def _managing(cluster: Cluster, now: int) -> list[Row]:
@@ -116,20 +120,33 @@ def _managing(cluster: Cluster, now: int) -> list[Row]:
     rows: list[Row] = [{"id": "master", "type": "master", "node": master} | status]
     for node in cluster.nodes:
         state = _local_state(cluster, node)
-        watchdog = "" if cluster.release == "8.4" else f"watchdog {'standby' if state == 'idle' else 'active'}, "
+        watchdog = "" if cluster.release == "8.4" else f"watchdog {_watchdog(cluster, node, state)}, "
         status = {"status": f"{node} ({state}, {watchdog}{date})", "timestamp": now}
         rows.append({"id": f"lrm:{node}", "type": "lrm", "node": node} | status)
     return rows + [_service(cluster, resource) for resource in list(cluster.ha.values())]
 
 
+def _watchdog(cluster: Cluster, node: str, state: str) -> str:
+    if cluster.ha_disarmed:
+        return "released"
+    is_held = _has_resource(cluster, node) if state == "maintenance mode" else state in ("active", "maintenance")
+    return "active" if is_held else "standby"
+
+
 def _local_state(cluster: Cluster, node: str) -> str:
+    if cluster.ha_disarmed:
+        return "disarm mode"
     if node in cluster.ha_maintenance:
         return "maintenance mode"
     if not cluster.nodes[node].online:
         return "old timestamp - dead?"
     if node in cluster.ha_draining:
         return "maintenance"
-    return "active" if any(_node_of(cluster, resource) == node for resource in list(cluster.ha.values())) else "idle"
+    return "active" if _has_resource(cluster, node) or node in cluster.ha_watchdog_rounds else "idle"
+
+
+def _has_resource(cluster: Cluster, node: str) -> bool:
+    return any(resource.managed and _node_of(cluster, resource) == node for resource in list(cluster.ha.values()))
 
 
 def _node_of(cluster: Cluster, resource: HaResource) -> str:

@@ -75,6 +75,14 @@ def totem(api: Api, _call: Call) -> Any:
     return None if api.cluster.standalone else _totem(api.cluster)
 
 
+def qdevice(api: Api, _call: Call) -> Any:
+    """Return the status of the QDevice, which is empty without one; this reply was not recorded."""
+    if not api.cluster.qdevice:
+        return {}
+    status = {"Model": "Net", "Algorithm": "Fifty-Fifty split", "State": "Connected"}
+    return status | {"QNetd host": f"{api.cluster.qdevice}:5403", "Tie-breaker": "Node with lowest node ID"}
+
+
 def _totem(cluster: Cluster) -> Row:
     return {
         "cluster_name": cluster.name,
@@ -137,6 +145,7 @@ ROUTES = (
     Route("PUT", "/cluster/options", change_options),
     Route("GET", "/cluster/config/apiversion", api_version),
     Route("GET", "/cluster/config/nodes", members),
+    Route("GET", "/cluster/config/qdevice", qdevice),
     Route("GET", "/cluster/config/totem", totem),
     Route("GET", "/cluster/config/join", join),
     Route("GET", "/cluster/firewall/options", firewall),

@@ -37,7 +37,7 @@ class Ceph:
     #: ``size`` and ``min_size`` of each pool.
     pools: dict[str, tuple[int, int]] = field(default_factory=lambda: {"rbd": (3, 2)})
     managers: tuple[str, ...] = ()
-    #: The nodes with a metadata server.
+    #: The node of each metadata server. The first has the name of its node, and further ones end in ``-2`` and so on.
     metadata_servers: tuple[str, ...] = ()
     #: Daemons that do not start, such as ``osd.4`` or ``mon.pve3``.
     dead: set[str] = field(default_factory=set)
@@ -58,7 +58,11 @@ class CephNow:
         """Look at Ceph, which lets its time pass."""
         self.ceph = ceph
         #: The node of each daemon.
-        self.hosts = {f"mds.{node}": node for node in ceph.metadata_servers}
+        self.hosts = {
+            f"mds.{node}-{number}" if number > 1 else f"mds.{node}": node
+            for node, count in Counter(ceph.metadata_servers).items()
+            for number in range(1, count + 1)
+        }
         for service, names in ("mon", ceph.monitors or nodes), ("mgr", ceph.managers or nodes):
             self.hosts |= {f"{service}.{name}": node for name, node in zip(names, cycle(nodes))}
         self.hosts |= {f"osd.{number}": node for number, node in zip(range(ceph.osds), cycle(nodes))}

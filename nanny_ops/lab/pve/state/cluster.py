@@ -50,6 +50,12 @@ class Cluster:
     ha_maintenance: set[str] = field(default_factory=set)
     #: Nodes whose local manager is in the state ``maintenance``, which outlasts the mode while it has guests.
     ha_draining: set[str] = field(default_factory=set)
+    #: For each node, the rounds for which its local manager keeps the watchdog without a resource.
+    ha_watchdog_rounds: dict[str, int] = field(default_factory=dict)
+    #: True once ``disarm-ha`` of 9.2 has released all watchdogs; the resources are frozen.
+    ha_disarmed: bool = False
+    #: The address or name of the QDevice's server, which has one vote; empty without a QDevice.
+    qdevice: str = ""
     ha_rules: dict[str, HaRule] = field(default_factory=dict)
     #: The options of the HA scheduler, such as ``ha-auto-rebalance``.
     crs: dict[str, str] = field(default_factory=dict)

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,8 +10,9 @@ from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.maintenance import reboot_dry_run
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import reboot, reboot_overrun
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, ProxmoxError
 from nanny_ops.lab.pve.state.ceph import Ceph
+from nanny_ops.machine.drain import reboot_check
 from nanny_ops.protocol.agents.feature import ANNOUNCED, REBOOT_CHECK
 from nanny_ops.protocol.logic import node_reboot
 from nanny_ops.protocol.reboot import RebootRequest
@@ -175,6 +177,27 @@ def test_the_dry_run_has_the_answer_of_the_node(site: Site) -> None:
     with pytest.raises(Conflict, match="unknown"):
         dry_run(site)
     assert site.changes() == []
+
+
+def test_the_dry_run_always_says_whether_quorum_would_be_lost(site: Site) -> None:
+    assert "would keep quorum: the reboot leaves 2 of 3 votes" in dry_run(site)
+    site.pve.state.set_online("pve3", online=False)
+    loss = "would lose quorum. A reboot would leave 1 of 3 votes"
+    assert dry_run(site).startswith(f"The cluster {loss}")
+    site.pve.state.ceph = Ceph()
+    with pytest.raises(Conflict, match=f"would be refused.*Ceph.*{loss}"):
+        dry_run(site)
+    assert loss in dry_run(site, force=True)
+    site.pve.state.ceph = None
+    site.pve.state.set_online("pve2", online=False)
+    assert "This node has no quorum now" in dry_run(site)
+    site.silent.add("pve1")
+    assert "It is unknown whether the cluster would keep quorum" in dry_run(site)
+
+
+def test_the_dry_run_calls_quorum_unknown_if_the_agent_sends_no_votes(site: Site, monkeypatch) -> None:
+    monkeypatch.setattr(reboot_check, "read_votes", Mock(side_effect=ProxmoxError("corosync is down")))
+    assert dry_run(site).startswith("It is unknown whether the cluster would keep quorum")
 
 
 def share(site: Site, server: str, kind: str = "qemu") -> None:

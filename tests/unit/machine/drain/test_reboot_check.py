@@ -7,10 +7,12 @@ from unittest.mock import Mock
 import pytest
 
 from nanny_ops.errors import ProxmoxError, ProxmoxUnreachable
+from nanny_ops.lab.pve.ha_manager import IDLE_ROUNDS
 from nanny_ops.lab.pve.state.ceph import Ceph
-from nanny_ops.machine.drain import reboot_check
+from nanny_ops.machine.drain import qdevice, reading, reboot_check
 from nanny_ops.machine.drain.gate import read_gate
 from nanny_ops.machine.interface.verbs import RebootJob
+from nanny_ops.machine.proxmox.storage_server import Resolver
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.protocol.drain import DrainSpec
 from tests.fakes.simulated_pve import NODES, SimulatedPve
@@ -24,8 +26,8 @@ def closed(pve: SimulatedPve, **terms: bool) -> str:
     return " ".join(f"{gate.name} {gate.state}" for gate in reboot_check.closed_gates(pve.access(), **terms))
 
 
-def cluster_of(size: int, tmp_path: Path) -> SimulatedPve:
-    pve = SimulatedPve(tmp_path, "9.2")
+def cluster_of(size: int, tmp_path: Path, release: str = "9.2") -> SimulatedPve:
+    pve = SimulatedPve(tmp_path, release)
     for name in NODES[size:]:
         del pve.state.nodes[name]
     return pve
@@ -57,6 +59,9 @@ def lose(pve: SimulatedPve, part: str) -> None:
         ({"metadata_servers": ("pve1", "pve2")}, "", ""),
         ({"metadata_servers": ("pve2",)}, "", ""),
         ({"metadata_servers": ("pve1", "pve2"), "dead": {"mds.pve2"}}, "ceph waiting", "ceph waiting"),
+        ({"metadata_servers": ("pve1", "pve1")}, "ceph failed", "ceph failed"),
+        ({"metadata_servers": ("pve1", "pve1", "pve2")}, "", ""),
+        ({"metadata_servers": ("pve1", "pve1", "pve2"), "dead": {"mds.pve2"}}, "ceph waiting", "ceph waiting"),
         ({"metadata_servers": ("pve1",)}, "ceph failed", "ceph failed"),
         ({"managers": ("a",), "dead": {"mgr.a"}}, "ceph unknown", "ceph unknown"),
         ({"managers": ("a",), "dead": {"mgr.a"}, "osds": 0}, "", "ceph waiting"),
@@ -95,6 +100,92 @@ def test_no_other_node_may_be_fenced(tmp_path: Path, size: int, offline: int, ha
         "loss allowed": closed(pve, keep_quorum=True, allow_quorum_loss=True),
     }
     assert {way: answer for way, answer in answers.items() if answer} == dict.fromkeys(refused, "quorum waiting")
+
+
+def refusals(pve: SimulatedPve) -> list[bool]:
+    """Return whether HA forbids a single order, an order that may lose quorum, and a maintenance that may."""
+    allowed = closed(pve, keep_quorum=True, allow_quorum_loss=True)
+    return [bool(closed(pve)), bool(allowed), bool(reading.read(pve.access(), []).has_ha)]
+
+
+@pytest.mark.parametrize("release", ["8.4", "9.2"])
+@pytest.mark.parametrize("change", ["ignored", "removed"])
+def test_a_reboot_is_refused_until_the_other_node_has_released_its_watchdog(tmp_path: Path, release, change) -> None:
+    pve = cluster_of(2, tmp_path, release)
+    pve.add(200, node="pve2", ha=True)
+    pve.rounds(1)
+    pve.state.update_ha("ct:200", wanted="ignored")
+    if change == "removed":
+        pve.state.ha.clear()
+    pve.rounds(IDLE_ROUNDS - 1)
+    assert refusals(pve) == [True] * 3
+    assert "watchdog is still armed on pve2" in reboot_check.closed_gates(pve.access())[0].reason
+    pve.rounds(1)
+    assert refusals(pve) == [False] * 3
+
+
+def test_the_watchdog_of_the_rebooting_node_does_not_forbid_its_reboot(tmp_path: Path) -> None:
+    pve = cluster_of(2, tmp_path)
+    pve.state.ha_watchdog_rounds = {"pve1": IDLE_ROUNDS}
+    assert refusals(pve) == [False] * 3
+
+
+def test_a_reboot_is_allowed_once_ha_is_disarmed(tmp_path: Path) -> None:
+    pve = cluster_of(2, tmp_path)
+    pve.add(200, node="pve2", ha=True)
+    assert refusals(pve) == [True] * 3
+    pve.state.ha_disarmed = True
+    assert refusals(pve) == [False] * 3
+
+
+def with_qdevice(tmp_path: Path, kind: str = "lxc", node: str = "pve1", **settings: str) -> SimulatedPve:
+    """Return two nodes with HA, whose QDevice runs in guest 300."""
+    pve = cluster_of(2, tmp_path)
+    pve.add(200, node="pve2", ha=True)
+    pve.add(299).behaviour.interfaces = {"eth0": ["192.0.2.199/24"]}
+    pve.add(300, kind, node).behaviour.interfaces = {"eth0": ["192.0.2.200/24"]}
+    pve.state.update(300, **settings)
+    pve.state.qdevice = "192.0.2.200"
+    return pve
+
+
+@pytest.mark.parametrize(("kind", "settings"), [("lxc", {}), ("qemu", {"agent": "1"})])
+@pytest.mark.parametrize(("node", "answer"), [("pve1", "quorum waiting"), ("pve2", "")])
+def test_a_qdevice_in_a_guest_of_the_rebooting_node_does_not_count(
+    tmp_path: Path, kind, settings, node, answer
+) -> None:
+    pve = with_qdevice(tmp_path, kind, node, **settings)
+    assert closed(pve) == closed(pve, keep_quorum=True) == answer
+    assert closed(pve, keep_quorum=True, allow_quorum_loss=True) == answer
+    reasons = "".join(gate.reason for gate in reboot_check.closed_gates(pve.access()))
+    assert ("1 of 3 votes, and quorum needs 2. The QDevice runs in guest 300" in reasons) is bool(answer)
+
+
+def test_a_qdevice_counts_if_it_is_external_but_not_if_it_runs_on_the_node(tmp_path: Path) -> None:
+    pve = with_qdevice(tmp_path)
+    pve.state.qdevice = "203.0.113.9"
+    assert closed(pve) == ""
+    pve.state.qdevice = next(row["ip"] for row in pve.access().status if row["name"] == "pve1")
+    assert "The QDevice runs on this node" in reboot_check.closed_gates(pve.access())[0].reason
+
+
+@pytest.mark.parametrize(("host", "answer"), [("g300.example", "quorum waiting"), ("other.example", "")])
+def test_a_vm_without_a_guest_agent_is_recognized_as_the_qdevice_by_its_name(
+    tmp_path, monkeypatch, host, answer
+) -> None:
+    monkeypatch.setattr(qdevice, "RESOLVER", Resolver(lambda _name: ["203.0.113.9"]))
+    pve = with_qdevice(tmp_path, "qemu", agent="1")
+    pve.state.update(300, agent="0")
+    pve.state.qdevice = host
+    assert closed(pve) == answer
+
+
+@pytest.mark.parametrize("part", ["config/qdevice", "299/interfaces"])
+def test_a_qdevice_whose_place_cannot_be_read_closes_the_gate(tmp_path: Path, part: str) -> None:
+    pve = with_qdevice(tmp_path, node="pve2")
+    lose(pve, part)
+    assert closed(pve) == "quorum unknown"
+    assert reboot_check.dry_run(pve.access()).votes is None
 
 
 def test_a_single_node_reboots_whatever_its_ceph_says(tmp_path: Path) -> None:
