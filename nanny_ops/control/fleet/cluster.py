@@ -7,6 +7,10 @@ The reporter is the first agent that reports the cluster. It holds a lease in th
 with cluster-wide data. It is elected under the lock that serializes reports, so two control planes on one PostgreSQL
 agree. Another agent takes over when the lease expires, when the reporter was revoked or has left, or when the reporter
 has lost a quorum that the other agent has. A healthy reporter is never replaced, so the role does not flap.
+
+A node without quorum cannot tell whether it has left the cluster or the other nodes have failed. If it has lost nodes
+whose agents are still alive, it gives up the role, and all agents are asked. The first agent with quorum is elected. If
+no agent reports quorum within a minute, the next report is accepted.
 """
 
 from collections.abc import Collection
@@ -26,6 +30,8 @@ from nanny_ops.protocol.text.clock import EPOCH, SECOND
 #: Seconds after which an agent counts as silent: two cycles of five minutes and some slack; longer where an agent's own
 #: cycles are longer, up to a bound.
 MIN_TERM, MAX_TERM = 660, 3600
+#: Time in which other agents can report quorum. They are asked every 15 seconds, and need two readings.
+QUORUM_SEARCH = timedelta(seconds=60)
 
 
 def identify(
@@ -78,3 +84,10 @@ def may_report(tx: Tx, scope: Scope, agent_id: str, now: datetime) -> bool:
 def elect_reporter(scope: Scope, agent_id: str, until_: datetime) -> Scope:
     """Return the cluster's row with this agent as its reporter."""
     return replace(scope, speaker=agent_id, speaker_until=until_)
+
+
+def search_for_quorum(scope: Scope, now: datetime) -> Scope | None:
+    """Return the cluster's row during the search for a reporter with quorum; None once the search has found none."""
+    if scope.speaker is not None or scope.speaker_until is None:
+        return replace(scope, speaker=None, speaker_until=now + QUORUM_SEARCH)
+    return scope if now < scope.speaker_until else None

@@ -21,13 +21,14 @@ from nanny_ops.control.fleet import (
     guest_claim,
     inventory_merge,
     node_claim,
+    node_watch,
     proxmox,
     snapshot,
     storage,
     task,
     usage,
 )
-from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, silent_after
+from nanny_ops.control.fleet.cluster import elect_reporter, identify, may_report, search_for_quorum, silent_after
 from nanny_ops.control.fleet.data_handover import Machine
 from nanny_ops.control.fleet.inventory_merge import MergeContext
 from nanny_ops.control.fleet.presence import rename
@@ -194,23 +195,37 @@ def _seen(
     """Choose the cluster's reporter, and return the report with the data that decides which parts are accepted."""
     scope = inventory_store.scope(tx, place.scope)
     known = scope is not None
-    scope = scope or Scope(place.scope, place.team_id, created_at=seen)
+    scope = before = scope or Scope(place.scope, place.team_id, created_at=seen)
     late = last is not None and at < last.at
     is_reporter = place.cluster_pk is None
     if report.cluster is not None and not late:
-        cluster = proxmox_store.cluster(tx, place.scope, (place.team_id,))
-        regains = cluster is not None and not cluster.quorate and bool(report.cluster.quorate)
-        is_reporter = may_report(tx, scope, agent.id, seen) or (known and regains)
-        if is_reporter:
+        had_quorum, has_quorum = _has_quorum(tx, place), bool(report.cluster.quorate)
+        is_reporter = may_report(tx, scope, agent.id, seen) or (known and has_quorum and not had_quorum)
+        is_doubtful = is_reporter and had_quorum and not has_quorum and _may_be_cut_off(tx, place, report, seen)
+        if is_doubtful and (searching := search_for_quorum(scope, seen)):
+            scope, is_reporter = searching, False
+        elif is_reporter:
             scope = elect_reporter(scope, agent.id, silent_after(last, seen))
     elif place.cluster_pk is not None:
         is_reporter = scope.speaker == agent.id and (scope.speaker_until or EPOCH) >= seen
-    if not known or is_reporter:
+    if not known or is_reporter or scope != before:
         inventory_store.put_scope(tx, scope, known=known)
     active = inventory_store.active_nodes(tx, place.scope, seen, except_agent=agent.id) if place.cluster_pk else set()
     guests = [*(decoded.get("lxc") or []), *(decoded.get("qemu") or [])]
     bodies = (decoded.get("cluster") or {}, decoded, decoded.get("nodes") or [], guests)
     return MergeContext(agent, report, *bodies, at, seen, place, scope, last, is_reporter, frozenset(active))
+
+
+def _has_quorum(tx: Tx, place: Place) -> bool:
+    """Return whether the last accepted report of a cluster had quorum."""
+    cluster = proxmox_store.cluster(tx, place.scope, (place.team_id,))
+    return cluster is not None and bool(cluster.quorate)
+
+
+def _may_be_cut_off(tx: Tx, place: Place, report: InventoryReport, now: datetime) -> bool:
+    """Return whether the report has lost a node whose agent is alive, and may therefore still have quorum."""
+    lost = {usage.node for usage in report.node_usage if usage.status != "online"} - {report.node}
+    return node_watch.has_living_agent(tx, place.scope, lost, now)
 
 
 def _write(tx: Tx, context: MergeContext) -> bool:
@@ -323,6 +338,8 @@ def _answer(tx: Tx, context: MergeContext, incomplete: bool | None) -> Inventory
     A reading may come in several parts, so bodies count as missing only if the next reading lacks them too.
     """
     offered = context.is_reporter or may_report(tx, context.scope, context.agent.id, context.now)
+    # Without quorum every agent reports the cluster, since only such a report can show that its node has quorum.
+    offered = offered or (context.place.cluster_pk is not None and not _has_quorum(tx, context.place))
     since = context.last.lacking_at if context.last is not None else None
     silent: list[str] = []
     if context.is_reporter and context.place.cluster_pk is not None:

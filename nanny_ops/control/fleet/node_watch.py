@@ -2,10 +2,11 @@
 
 Silence alone proves nothing, since only the agent or its network may have failed. So a living agent of the cluster is
 asked to read Proxmox VE, and its report decides. If the silent agent was the cluster's reporter, the other takes over.
+While a cluster searches for a reporter with quorum, all of its living agents are asked.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from itertools import pairwise
 
@@ -26,20 +27,30 @@ CONFIRMATION = timedelta(seconds=45)
 
 
 def find_due(tx: Tx, now: datetime) -> list[Member]:
-    """Return the agent to ask for each cluster in which a node may have died or returned."""
+    """Return the agents to ask in each cluster in which a node may have died, returned or lost quorum."""
+    searching = node_watch_store.members_without_speaker(tx, now - CONFIRMATION)
     clusters = defaultdict[str, list[Member]](list)
     for member in node_watch_store.members_in_doubt(tx, now - SILENCE, now - 2 * CONFIRMATION):
-        clusters[member.scope].append(member)
-    return [witness for members in clusters.values() if (witness := _witness(tx, members, now))]
+        if member not in searching:
+            clusters[member.scope].append(member)
+    witnesses = [witness for members in clusters.values() if (witness := _witness(tx, members, now))]
+    return witnesses + [member for member in searching if _silent_since(tx, member, now) is None]
 
 
 def ask(tx: Tx, now: datetime) -> None:
-    """Ask the agents that are due, each as its cluster's reporter."""
+    """Ask the agents that are due, each as its cluster's reporter unless the cluster searches for one."""
     proxmox_store.lock(tx)
+    searching = node_watch_store.members_without_speaker(tx, now - CONFIRMATION)
     for witness in find_due(tx, now):
-        if witness.speaker != witness.agent_id:
+        if witness.speaker != witness.agent_id and witness not in searching:
             node_watch_store.set_speaker(tx, witness.scope, witness.agent_id, silent_after(None, now))
         query_service.ask(tx, [witness.agent_id], "proxmox", now)
+
+
+def has_living_agent(tx: Tx, scope: str, nodes: Collection[str], now: datetime) -> bool:
+    """Return whether the agent of one of these nodes of a cluster still contacts the control plane."""
+    members = (member for member in node_watch_store.members_of(tx, scope) if member.node in nodes)
+    return any(_silent_since(tx, member, now) is None for member in members)
 
 
 def _witness(tx: Tx, members: Sequence[Member], now: datetime) -> Member | None:

@@ -21,10 +21,13 @@ class Member(NamedTuple):
     online: int
     #: The agent that reports the cluster.
     speaker: str | None
+    speaker_until: datetime | None
+    node: str
 
 
 _MEMBERS = (
     select(reporters.c.scope, agents.c.id, agents.c.last_seen, reporters.c.heard_at, nodes.c.online, scopes.c.speaker)
+    .add_columns(scopes.c.speaker_until, reporters.c.node)
     .join_from(reporters, agents, (agents.c.id == reporters.c.agent_id) & (agents.c.cluster_pk == reporters.c.scope))
     .join(nodes, (nodes.c.scope == reporters.c.scope) & (nodes.c.name == reporters.c.node))
     .join(scopes, scopes.c.scope == reporters.c.scope)
@@ -39,6 +42,17 @@ def members_in_doubt(tx: Tx, seen_before: datetime, heard_after: datetime) -> li
     is_back = (nodes.c.online == 0) & (reporters.c.heard_at > heard_after)
     doubted = _MEMBERS.with_only_columns(reporters.c.scope).where(is_silent | is_back).order_by(None).correlate(None)
     return list(map(Member._make, tx.connection.execute(_MEMBERS.where(reporters.c.scope.in_(doubted)))))
+
+
+def members_of(tx: Tx, scope: str) -> list[Member]:
+    """Return the nodes of one cluster."""
+    return list(map(Member._make, tx.connection.execute(_MEMBERS.where(reporters.c.scope == scope))))
+
+
+def members_without_speaker(tx: Tx, until_after: datetime) -> list[Member]:
+    """Return all nodes of each cluster whose search for a reporter with quorum ends after a time."""
+    query = _MEMBERS.where(scopes.c.speaker.is_(None), scopes.c.speaker_until > until_after)
+    return list(map(Member._make, tx.connection.execute(query)))
 
 
 def last_readings(tx: Tx, agent_id: str, limit: int) -> list[datetime]:

@@ -1,6 +1,7 @@
 """How soon a dead node is noticed, with agents that read Proxmox VE only when they are asked."""
 
 from datetime import datetime, timedelta
+from typing import Any
 
 import pytest
 
@@ -82,3 +83,56 @@ def test_a_cluster_is_read_only_while_one_of_its_nodes_is_in_doubt(site: Watched
     site.mute.add("pve1")
     site.run(120)
     assert members() == len(site.nodes)
+
+
+class Split(Watched):
+    """A cluster whose nodes see only those in their own partition; a partition of two nodes has quorum."""
+
+    partitions: tuple[set[str], ...] = ({"pve1", "pve2", "pve3"},)
+
+    def report(self, node: str, **how: Any) -> dict[str, Any]:
+        own, dead = next(nodes for nodes in self.partitions if node in nodes), self.dead
+        self.dead, self.quorate = set(self.nodes) - own, int(len(own) > 1)
+        body = super().report(node, **how)
+        self.dead = dead
+        return body
+
+
+def test_a_reporter_that_leaves_the_cluster_is_reported_as_the_offline_node(database: Database, now: datetime) -> None:
+    site = Split(database, now)
+    site.partitions = ({"pve1"}, {"pve2", "pve3"})
+    site.read("pve1")
+    assert site.run(300) == ["node.offline pve1"]
+    site.read("pve1")
+    assert site.run(120) == []
+    site.partitions = Split.partitions
+    site.read("pve1")
+    assert site.run(120) == ["node.online pve1"]
+
+
+def test_quorum_is_reported_as_lost_after_a_minute_if_no_agent_has_it(database: Database, now: datetime) -> None:
+    site = Split(database, now)
+    site.partitions = ({"pve1"}, {"pve2"}, {"pve3"})
+    site.read("pve1")
+    assert site.run(45) == []
+    assert "quorum.lost lab" in site.run(60)
+
+
+def test_quorum_is_reported_as_lost_at_once_if_the_other_agents_are_silent(database: Database, now: datetime) -> None:
+    site = Split(database, now)
+    site.partitions, site.dead = ({"pve1"},), {"pve2", "pve3"}
+    site.now += timedelta(minutes=1)
+    site.read("pve1")
+    assert sorted(kind for kind, _ in site.events()) == ["node.offline", "node.offline", "quorum.lost"]
+
+
+def test_an_agent_with_quorum_that_answers_late_still_replaces_the_reporter(database: Database, now: datetime) -> None:
+    site = Split(database, now)
+    site.partitions = ({"pve1"}, {"pve2", "pve3"})
+    site.now += timedelta(minutes=1)
+    site.read("pve1")
+    assert ("quorum.lost", "cluster/lab") in site.events()
+    for node in ("pve2", "pve2", "pve1"):
+        site.read(node)
+    assert ("quorum.regained", "cluster/lab") in site.events()
+    assert {name: node.online for name, node in site.stored_nodes().items()} == {"pve1": 0, "pve2": 1, "pve3": 1}
