@@ -1,22 +1,25 @@
 """The storage for a guest's backup, where an order leaves the choice to the control plane."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
-from nanny_ops.control.fleet.store import storage_store
+from nanny_ops.control.fleet.store import inventory_store, storage_store
 from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
+from nanny_ops.protocol.agents.feature import SERVED_STORAGES
 from nanny_ops.protocol.agents.policy import JobToken
 from nanny_ops.protocol.logic.careful import ANY_STORAGE
-from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size
+from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size, named_storages
 
 #: How full a storage may be after the backup. On many nodes the only one for backups is the root file system, several
 #: guests are patched at once, and no backup is ever deleted for a new one.
 FULLEST = 0.8
+#: The types of storage that take backups and have a server, which may be a guest.
+_REMOTE_KINDS = ("pbs", "nfs", "cifs")
 NO_OTHER_FITS = "It is not backed up into itself, and no other storage of its node takes backups and has room for one."
 NONE_FITS = "No storage of its node takes backups and has room for one; add one, or name one as the backup storage."
 
@@ -25,16 +28,40 @@ def of_guest(tx: Tx, agent: Agent, guest: Guest | None, wanted: str) -> str:
     """Return the storage for the backup of a guest whose order names ``wanted``; empty if none fits."""
     if guest is None or not wanted:
         return "" if wanted == ANY_STORAGE else wanted
-    served = storage_server.served_by(tx, guest.scope, guest.vmid).storages
-    if not is_left_open(wanted, served):
+    excluded = [*storage_server.served_by(tx, guest.scope, guest.vmid).storages, *unread(tx, agent, guest)]
+    if not is_left_open(wanted, excluded):
         return wanted
     rules = policies.get_policy(tx, agent)
-    return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None, served)
+    return choose(guest.body, on_node(tx, guest), rules.job_token if rules else None, excluded)
 
 
-def is_left_open(wanted: str, served: Collection[str]) -> bool:
-    """Return whether the storage has to be chosen; a guest is never backed up to one that it serves."""
-    return wanted == ANY_STORAGE or wanted in served
+def unread(tx: Tx, agent: Agent, guest: Guest) -> list[str]:
+    """Return the backup storages of a guest's node whose server has not been read yet, and may be the guest itself.
+
+    An agent before 0.8.0 never reads the servers, so its guests would otherwise get no backup there at all.
+    """
+    if SERVED_STORAGES not in agent.features:
+        return []
+    remote = (row for row in on_node(tx, guest).values() if row.kind in _REMOTE_KINDS)
+    names = {row.name for row in remote if "backup" in row.content.split(",")}
+    return sorted(names - tx.found(("read storages", guest.scope), lambda: _read(tx, guest.scope))) if names else []
+
+
+def _read(tx: Tx, scope: str) -> set[str]:
+    """Return the storages whose servers any node has read; all nodes of a cluster share the definitions."""
+    bodies = (node.body for node in inventory_store.nodes_of(tx, scope).values() if node.gone_at is None)
+    current = (body for body in bodies if body.get("remote_storages") is not None)
+    return {row["name"] for body in current for row in (*body["remote_storages"], *(body.get("storage_setups") or ()))}
+
+
+def unread_remark(names: Sequence[str]) -> str:
+    """Return why a guest is not backed up to these storages."""
+    return f"No backup goes to {named_storages(names)} until the agent has read the definition, which names the server."
+
+
+def is_left_open(wanted: str, excluded: Collection[str]) -> bool:
+    """Return whether the storage has to be chosen; ``excluded`` are those that the guest serves, or may serve."""
+    return wanted == ANY_STORAGE or wanted in excluded
 
 
 def on_node(tx: Tx, guest: Guest) -> dict[str, Storage]:
@@ -51,7 +78,7 @@ def by_node(tx: Tx, scope: str) -> dict[str, dict[str, Storage]]:
 
 
 def choose(
-    config: Mapping[str, Any], storages: Mapping[str, Storage], token: JobToken | None, served: Collection[str] = ()
+    config: Mapping[str, Any], storages: Mapping[str, Storage], token: JobToken | None, excluded: Collection[str] = ()
 ) -> str:
     """Return the storage of the guest's last backup, else a Backup Server, else the emptiest; empty if none fits."""
     last, needed = (config.get("backup") or {}).get("last_volume", "").partition(":")[0], _size(config)
@@ -66,7 +93,7 @@ def choose(
         return allowed, storage.name == last, storage.kind == "pbs", room(storage), is_apart, storage.name
 
     usable = [storage for storage in storages.values() if "backup" in storage.content.split(",")]
-    usable = [storage for storage in usable if storage.name not in served]
+    usable = [storage for storage in usable if storage.name not in excluded]
     # Without figures any storage is better than no backup; the job still refuses one that is offline or full.
     if not lack_status(storages):
         usable = [storage for storage in usable if storage.status == "available" and room(storage) >= needed]

@@ -247,7 +247,9 @@ class Forecast:
         setting = GuestSetting(
             summary.vmid, guest.body if guest else {}, storages, token, falls_back, self._bind_snapshots(agent)
         )
-        shield = self._of_guest(guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
+        shield = (
+            self._of_guest(agent, guest, setting) if guest else forecast_protection.of_guest(terms, setting, self._now)
+        )
         if shield.kind == "snapshot" and self._work.names_lost_snapshots:
             start = min(self._work.starts, default=self._now)
             remarks += snapshot_retention.warnings(self._tx, terms, agent, summary.vmid, start)
@@ -272,7 +274,7 @@ class Forecast:
             return replace(shield, remarks=[*shield.remarks, refusal])
         return replace(shield, kind="none", gap=refusal, remarks=[])
 
-    def _of_guest(self, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
+    def _of_guest(self, agent: Agent, guest: proxmox_store.Guest, setting: GuestSetting) -> Shield:
         """Return the protection of a guest, and count its snapshot against the room of those that follow."""
         used = filter(None, map(setting.storages.get, storages_of(guest.body)))
         pools = {item.name: self._claims[guest.scope, "" if item.shared else item.node, item.name] for item in used}
@@ -286,6 +288,7 @@ class Forecast:
             zfs_claims=guest_disks.zfs_claims(self._tx, guest),
             temporary_copy=guest_disks.temporary_copy(self._tx, guest, self._now),
             served=storage_server.served_by(self._tx, guest.scope, guest.vmid).storages,
+            unread=backup_storage.unread(self._tx, agent, guest),
             claimed={
                 name: sum(pool[vmid] for vmid in takewhile(lambda other: other != guest.vmid, pool))
                 for name, pool in pools.items()

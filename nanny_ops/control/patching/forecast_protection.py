@@ -12,6 +12,7 @@ from nanny_ops.control.fleet.store.proxmox_store import Guest
 from nanny_ops.control.fleet.store.storage_store import Storage
 from nanny_ops.control.patching import backup_storage
 from nanny_ops.protocol.agents.policy import ALLOW_BIND_SNAPSHOTS, JobToken
+from nanny_ops.protocol.logic.careful import ANY_STORAGE
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.pve import protection
 from nanny_ops.protocol.pve.protection import StorageSetup
@@ -75,19 +76,25 @@ class GuestSetting:
     claimed: Mapping[str, int] = field(default_factory=dict)
     #: The storages that the guest itself serves.
     served: Sequence[str] = ()
+    #: The backup storages whose server has not been read yet.
+    unread: Sequence[str] = ()
 
 
 def of_guest(options: PatchOptions, guest: GuestSetting, now: datetime) -> Shield:
     """Return what the job of an order with a protection will achieve."""
-    is_left_open = backup_storage.is_left_open(options.backup_storage, guest.served)
+    excluded = [*guest.served, *guest.unread]
+    is_left_open = backup_storage.is_left_open(options.backup_storage, excluded)
+    passed_over = [name for name in guest.unread if options.backup_storage in (name, ANY_STORAGE)]
     if is_left_open:
-        chosen = backup_storage.choose(guest.body, guest.storages, guest.token, guest.served)
+        chosen = backup_storage.choose(guest.body, guest.storages, guest.token, excluded)
         options = replace(options, backup_storage=chosen)
     if options.protect == "require-backup":
         own_gap = "" if options.backup_storage or _has_recent(options, guest, now) else NO_BACKUP
     else:
         own_gap = of_disks(guest.body, guest.storages, bind_snapshots=bool(guest.bind_snapshots)).gap
     found = _expected(options, guest, now, is_left_open=is_left_open)
+    if passed_over and found.kind != "snapshot" and options.protect != "require-snapshot":
+        found = replace(found, remarks=[*found.remarks, backup_storage.unread_remark(passed_over)])
     if options.protect != "require-backup" and _lacks_only_permission(guest):
         found = replace(found, remarks=[*found.remarks, ALLOW_BIND_SNAPSHOTS])
     may_hang = found.kind != "none" and guest.is_running and protection.allows_fuse(guest.body)

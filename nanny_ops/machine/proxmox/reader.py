@@ -112,6 +112,7 @@ class Reader:
         self._last_tasks = LastTasks()
         self._permissions, self._permissions_at, self._permissions_wall = Permissions(None), float("-inf"), 0.0
         self._listed: frozenset[str] = frozenset()
+        self._storages: set[tuple[str, str]] = set()
         self._node, self._release, self._identity = "", "", ""
         self._cycle, self._host, self._helper = 0, host, helper
 
@@ -141,6 +142,7 @@ class Reader:
         place = make_scope(self._node, status, rows, order.reports_cluster, order.speaks_for)
         if rows is not None:
             rows = self._with_live_status(rows, place, until)
+            self._notice_new_storages(rows)
         report = Report(place, rows, quality, self._delta, self._now(), listed or Rows())
         touched = self._nodes(report, until)
         guests = report.guest_rows()
@@ -230,6 +232,13 @@ class Reader:
         answers = gather(live_status.calls(rows, nodes, self._get), limit, tick=self._tick)
         # Without pvestatd a row has no name, by which the clone of a rehearsal is known.
         return Rows(live_status.corrected(rows, answers)).without_clones().rows
+
+    def _notice_new_storages(self, rows: Sequence[Entry]) -> None:
+        """Read the definitions in this cycle if a storage is new; until then it cannot be used for backups."""
+        listed = {(str(row["node"]), str(row["storage"])) for row in usage.of_type(rows, "storage")}
+        for node, _name in listed - self._storages:
+            self._sections.mark_outdated(sections.STORAGES, node)
+        self._storages = listed
 
     def _nodes(self, report: Report, until: float) -> set[int]:
         """Read the status and tasks of nodes; return the IDs of guests with new tasks."""

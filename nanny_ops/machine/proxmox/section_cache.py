@@ -37,6 +37,8 @@ class CacheEntry:
     pause: float = 0.0
     #: Number of failed readings in a row.
     failures: int = 0
+    #: Whether the value is known to be outdated, so that even an urgent reading must replace it.
+    is_outdated: bool = False
 
 
 class SectionCache:
@@ -114,13 +116,19 @@ class SectionCache:
         One that was forbidden cannot wait, since the reading may have been asked for because of a new privilege.
         """
         entry = self._entries.get((section.name, subject.name))
-        return bool(section.every) and entry is not None and entry.line.state != "forbidden"
+        return bool(section.every) and entry is not None and entry.line.state != "forbidden" and not entry.is_outdated
 
     def forget(self, section: Section, subject: str) -> None:
         """Read a section again in the next cycle; the old data is used until then."""
         key = (section.name, subject)
         if key in self._entries:
             self._entries[key] = replace(self._entries[key], tried=float("-inf"))
+
+    def mark_outdated(self, section: Section, subject: str) -> None:
+        """Read a section again in the next cycle, even if that cycle is urgent."""
+        key = (section.name, subject)
+        if key in self._entries:
+            self._entries[key] = replace(self._entries[key], tried=float("-inf"), is_outdated=True)
 
     def slow_down(self, section: Section, subject: Subject, seconds: float) -> None:
         """Read a stored section again only after ``seconds``; after failures, the pause doubles up to that."""

@@ -442,6 +442,24 @@ def test_mount_points_and_the_setup_of_storages_are_reported() -> None:
     assert ([setup["thick"] for setup in node["storage_setups"]], node["vzdump_tmpdir"]) == ([True], True)
 
 
+@pytest.mark.safeguard
+@pytest.mark.parametrize("is_urgent", [False, True])
+def test_the_definition_of_a_new_storage_is_read_in_the_same_cycle(is_urgent: bool) -> None:
+    api = Recorded()
+    reader = reader_of(api)
+    reader.read(order())
+    api.answers["storage"] = [{"storage": "nasbak", "type": "cifs", "server": "192.0.2.9", "content": "backup"}]
+
+    def servers() -> list[str]:
+        (node,) = reader.read(order(is_urgent=is_urgent)).values["nodes"]
+        return [storage["server"] for storage in node["remote_storages"]]
+
+    assert servers() == []  # without a new storage in the list, the definitions are read hourly
+    listed = next(row for row in api.answers["cluster/resources"] if row["type"] == "storage")
+    api.answers["cluster/resources"].append(listed | {"id": "storage/pve1/nasbak", "storage": "nasbak"})
+    assert servers() == ["192.0.2.9"]
+
+
 def test_the_metadata_of_thin_pools_is_reported() -> None:
     api = Recorded()
     api.answers["storage"] = [{"storage": "local-lvm", "type": "lvmthin", "vgname": "pve", "thinpool": "data"}]
