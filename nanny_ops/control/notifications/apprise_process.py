@@ -15,6 +15,7 @@ import sys
 import zoneinfo
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote_plus, urlencode
@@ -38,6 +39,8 @@ PRIORITIES = {
     "ntfy": {"failure": "high", "success": "low"},
     **{name: {"failure": "high", "success": "moderate"} for name in ("gotify", "prowl", "pushover")},
 }
+#: ntfy turns a text of more than 4,096 bytes into an attachment, or refuses it; Apprise splits only much longer texts.
+NTFY_BYTES = 4000
 #: Chats that read markup and mentions in what Apprise sends them as plain text.
 MARKDOWN_CHATS = frozenset({"discord", "guilded", "mattermost"})
 #: The parts of Apprise's log that explain a failure; the rest may contain the URL's secrets.
@@ -111,6 +114,8 @@ def send(url: str, message: Mapping[str, str]) -> None:
     title, body = f"[nanny-ops] {message['title']}", message["short"] or message["body"]
     if name in MARKDOWN_CHATS:  # a text that is split would leave its block
         title, body = "", webhook_body.fenced(f"{title}\n{body}", plugin.body_maxlen - len(message["url"]) - 50)
+    elif name == "ntfy":
+        body = _cut(body, NTFY_BYTES - len(message["url"].encode()))
     log = io.StringIO()
     logging.basicConfig(stream=log, level=logging.DEBUG, force=True)
     plugin.overflow_mode = apprise.OverflowMode.SPLIT
@@ -122,6 +127,13 @@ def send(url: str, message: Mapping[str, str]) -> None:
         ]
         reason = f" ({found[-1].strip()})" if found else ""
         raise ServiceFailed(f"Sending by {plugin.service_name} failed{reason}; check the URL and the server.")
+
+
+def _cut(text: str, limit: int) -> str:
+    """Return a text within ``limit`` bytes; they are counted as JSON, since ntfy also limits the whole request."""
+    sizes = accumulate(len(json.dumps(character)) - 2 for character in text[: limit + 1])
+    fitting = sum(size <= limit for size in sizes)
+    return text if fitting == len(text) else f"{text[:fitting]}\n(shortened)"
 
 
 def _name(plugin: Any) -> str:

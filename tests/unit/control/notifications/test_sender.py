@@ -34,6 +34,18 @@ async def test_a_push_service_gets_the_short_form_with_a_priority_and_a_link(now
     assert (ntfy.headers["x-priority"], ntfy.headers["x-click"], gotify.json()["priority"]) == ("high", report.url, 8)
 
 
+@pytest.mark.parametrize("character", ["a", "ä"])
+async def test_a_long_text_is_cut_to_the_bytes_that_ntfy_accepts(now: datetime, character: str) -> None:
+    long = replace(message.sample("x", now), short="", body=character * 5000, url="https://ops.test/r")
+    with serve_hook() as hook:
+        await sender.send(
+            sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'ntfy')}/t?mode=private"), long, now
+        )
+    (text,) = [post.json()["message"] for post in hook.posts]
+    assert 1000 < len(text.encode()) < 4096
+    assert text.splitlines()[1:] == ["(shortened)", long.url]
+
+
 async def test_a_chat_gets_text_that_mentions_nobody(now: datetime) -> None:
     with serve_hook() as hook:
         endpoint = sender.Endpoint("apprise", "", f"{hook.url.replace('http', 'mmost')}/{'a1' * 13}")
