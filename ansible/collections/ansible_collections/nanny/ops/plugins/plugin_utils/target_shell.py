@@ -110,7 +110,10 @@ if [ "${nodes:-0}" -gt 1 ] && command -v pvecm >/dev/null; then
     [ -e "$root/etc/pve/corosync.conf" ] || no "/etc/pve is not mounted, so the use of HA is unknown."
     guests=$(grep -c '^\(vm\|ct\):' "$root/etc/pve/ha/resources.cfg" 2>/dev/null)
     [ $? -le 1 ] || [ ! -e "$root/etc/pve/ha/resources.cfg" ] || no "/etc/pve/ha/resources.cfg cannot be read."
-    if [ "${guests:-0}" -gt 0 ]; then
+    managers=$(timeout 60 ha-manager status 2>/dev/null </dev/null) || no "'ha-manager status' failed."
+    # A local manager keeps its watchdog for about ten minutes after its last resource was removed.
+    armed=$(echo "$managers" | grep -c '^lrm .*\((active,\|watchdog active\)')
+    if [ "$((${guests:-0} + armed))" -gt 0 ] && ! echo "$managers" | grep -q '^fencing disarmed'; then
         timeout 60 pvecm status 2>/dev/null | awk '/^Total votes:/ { total = $3 } /^Quorum:/ { needed = $2 }
             /\(local\)/ { own = $2 } END { exit !(needed && (total < needed || total - own >= needed)) }' ||
             no "'pvecm status' shows no quorum without this node, and HA resets a node without quorum."

@@ -101,6 +101,9 @@ def test_programs_are_posix_sh(program):
         (3, 1, "vm: 100", "", ""),
         (2, 2, "", "", ""),
         (2, 2, "ct: 100", "", "HA resets"),
+        (2, 2, "lrm pve2 (active, Mon Jan  5 02:00:00 2026)", "", "HA resets"),
+        (2, 2, "lrm pve2 (idle, watchdog standby, Mon Jan  5 02:00:00 2026)", "", ""),
+        (2, 2, "ct: 100\nfencing disarmed, resource mode: freeze (CRM watchdog released)", "", ""),
         (3, 3, "", "osd ok-to-stop 0 1", "EBUSY"),
         (3, 3, "", "mon ok-to-stop pve1", "EBUSY"),
         (1, 1, "vm: 100", "osd ok-to-stop 0 1", ""),
@@ -112,6 +115,8 @@ def test_a_node_that_its_cluster_needs_is_refused(tmp_path, nodes, votes, resour
         "etc/corosync/corosync.conf": "    nodeid: 1\n" * nodes,
         "etc/pve/corosync.conf": "",
         "etc/pve/ha/resources.cfg": resources,
+        # The case's text serves as the configuration and as the status; each reader ignores the other's lines.
+        "bin/ha-manager": "#!/bin/sh\necho '%s'\n" % resources,
         "bin/pvecm": "#!/bin/sh\necho '%s'\n" % status,
         "bin/ceph": '#!/bin/sh\n[ "$*" != "%s" ] || { echo "Error EBUSY: unsafe" >&2; exit 16; }\n' % needed,
     }
