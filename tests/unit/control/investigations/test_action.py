@@ -109,7 +109,7 @@ async def test_a_patch_that_the_released_client_approves_is_protected_and_checke
 async def test_an_approved_patch_may_make_a_backup_but_needs_no_storage_for_it(
     served: ServedSite, monkeypatch: pytest.MonkeyPatch, content: str, chosen: str
 ) -> None:
-    nas = Mock(status="available", content=content, kind="nfs", total=2**40, used=0)
+    nas = Mock(status="available", content=content, kind="dir", total=2**40, used=0)
     nas.name = "nas"
     monkeypatch.setattr(backup_storage, "on_node", lambda *_: {"nas": nas})
     patch = await served.approve_patch(vmid=100)

@@ -52,7 +52,7 @@ def put_disks(fleet: SimulatedFleet, kind: str, *, is_shared: bool) -> None:
     for node in {machine.node for machine in fleet.machines.values()}:
         state = ("available", is_shared, "rootdir,backup", 0, 1 << 40, node, fleet.now, fleet.now)
         disks = storage_store.Storage(node, TEAM, "lab", "lab", node, "disks", kind, *state)
-        rows += [disks, replace(disks, id=f"nas-{node}", name="nas", kind="nfs", shared=True)]
+        rows += [disks, replace(disks, id=f"nas-{node}", name="nas", kind="cephfs", shared=True)]
     fleet.database.write_now(lambda tx: storage_store.put(tx, rows, []))
     for vmid, machine in fleet.by_vmid.items():
         fleet.report(machine.name, body={"rootfs": f"disks:vm-{vmid}-disk-0,size=1G", "node": machine.node})
