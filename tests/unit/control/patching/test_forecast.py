@@ -67,6 +67,7 @@ def node(night: ScheduledFleet) -> ScheduledFleet:
     night.database.write_now(lambda tx: storage_store.put(tx, rows, []))
     for name in ("web1", "web2"):
         night.report(name, body=ROOT)
+    set_up(night)
     tell(night)
     return night
 
@@ -248,7 +249,9 @@ def test_the_forecast_says_that_a_pinned_earlier_script_is_used(node: ScheduledF
 
 def set_up(fleet: ScheduledFleet, *rows: dict[str, Any], **more: Any) -> None:
     """Report rows of ``/storage`` as the agent of pve1 does."""
-    fleet.report("pve1", body={"storage_setups": [asdict(StorageSetup.of(row)) for row in rows], **more})
+    nas = {"name": "nas", "server": "192.0.2.90", "addresses": ["192.0.2.90"], "takes_backups": True}
+    setups = [asdict(StorageSetup.of(row)) for row in rows]
+    fleet.report("pve1", body={"storage_setups": setups, "remote_storages": [nas], **more})
 
 
 def make_vm(fleet: ScheduledFleet, name: str, disk: str) -> None:
