@@ -105,7 +105,7 @@ def of(report: PatchReport, *, rebooted: bool, rechecked: bool | None, explained
         "release_notes": sorted({item.link for item in new if item.link}),
         "images_held": _images(report, "exception", "suspect"),
         "too_new": _images(report, "too_new"),
-        "restarted": list(report.restarted),
+        "restarted": list(dict.fromkeys([*report.restarted, *(report.watch.restarted if report.watch else ())])),
         "clients_restarted": [f"{unit} on {one.name}" for one in report.clients for unit in one.restarted],
         "applied_changes": list(report.applied_changes),
         "pending_changes": list(report.pending_changes) if report.reboot_required and not rebooted else [],
@@ -139,12 +139,13 @@ def _images(report: PatchReport, *whys: str) -> list[str]:
     return sorted({item.image for item in report.images if item.why in whys})
 
 
-def sentences(facts: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return the sentence of each fact."""
+def sentences(facts: Mapping[str, Sequence[str]], in_full: Collection[str] = ()) -> list[str]:
+    """Return the sentence of each fact; the facts of ``in_full`` list all their names, and the others the first few."""
     found = []
     for kind, names in facts.items():
         if kind == "images" and "image_versions" in facts:
             continue
-        listed, files = first_of(names, NAMED), counted(len(names), "new configuration file")
+        listed = first_of(names, len(names) if kind in in_full else NAMED)
+        files = counted(len(names), "new configuration file")
         found.append(SENTENCES[kind].format(names=listed, files=files, of=listed and f" of {listed}"))
     return found

@@ -67,7 +67,8 @@ def remarks(group: Sequence[ReportTarget]) -> list[str]:
 def all_notes(item: ReportTarget) -> str:
     """Return all facts of a target in one line, the routine ones too."""
     said = ["Rebooted."] if item.rebooted else []
-    return " ".join([*said, *notes.sentences(item.facts), item.reason if item.result in DONE else ""]).strip()
+    sentences = notes.sentences(item.facts, in_full={"restarted"})
+    return " ".join([*said, *sentences, item.reason if item.result in DONE else ""]).strip()
 
 
 def _item(item: ReportTarget) -> ReportItem:

@@ -77,13 +77,15 @@ def untouched(entries: Sequence[Entry]) -> Iterator[ReportItem]:
         if entry.left_out:
             groups.setdefault((_LEFT_OUT[entry.left_out], ""), []).append(entry)
         elif target.result == Result.UNCHANGED:
-            groups.setdefault(("Nothing to install", ""), []).append(entry)
+            label = "Nothing to install, but rebooted" if target.rebooted else "Nothing to install"
+            groups.setdefault((label, ""), []).append(entry)
         elif target.result not in {*patched.CHANGED, Result.CHECKED}:
             reason = target.reason if reasons[target.result] <= NAMED else "The full report has the reasons."
             groups.setdefault((target.result.capitalize(), reason), []).append(entry)
     for (label, reason), group in groups.items():
         words = Counter(entry.pending_words for entry in group if entry.pending)
-        if label != "Nothing to install":  # other updates are pending as a matter of course
+        is_unchanged = group[0].target.result == Result.UNCHANGED and not group[0].left_out
+        if not is_unchanged:  # other updates are pending as a matter of course
             del words[PENDING["updates"]]
         remarks = [f"{word} on {number:,}" if group[1:] else word for word, number in words.items()]
         remark = f" ({', '.join(remarks)})" if remarks else ""
