@@ -136,6 +136,7 @@ report_restarts() {
         for name in intel-microcode amd64-microcode; do
             if grep -q "^$name$tab.* installed\$" "$work/known"; then new_microcode %Y "$database/info/$name.list"; fi
         done >>"$work/why"
+        replaced_modules >>"$work/why"
         running=$(uname -r) newest=$(next_kernel)
         if [ -n "$newest" ]; then
             note kernel running "$running" newest "$newest"
@@ -147,10 +148,8 @@ report_restarts() {
 }
 
 report_state() { # true if services may be restarted
-    report_services "$1"
+    report_services "$1" report_restarts
     [ -z "$not_back" ] || partly="${partly:+$partly; }$not_back"
-    report_restarts
-    report_next_boot "$work/plan"
     $dry_run || report_old_kernels
     report_pins
     report_saved

@@ -1,6 +1,36 @@
 # shellcheck shell=sh disable=SC2034,SC2154
-# What a patch reports about kernels: what the next boot would lack, and the old ones that pile up.
+# What a patch reports about kernels: replaced modules, what the next boot would lack, and the old ones that pile up.
 # It needs next_boot.sh, boot_loader.sh, boot_devices.sh and room.sh.
+
+# Whether a file is the build of a module that is loaded, as after 'modprobe -r' and 'modprobe', or after a chmod. The
+# kernel shows the note with the build ID as it is in the file. False if the note or the file cannot be read.
+is_loaded_build() { # name, file
+    tr -d '\000\n' 2>/dev/null >"$work/build-id" <"$root/sys/module/$1/notes/.note.gnu.build-id"
+    [ -s "$work/build-id" ] || return 1
+    case $2 in *.xz) xz -dc ;; *.zst) zstd -dc ;; *.gz) gzip -dc ;; *) cat ;; esac <"$2" 2>/dev/null |
+        tr -d '\000\n' 2>/dev/null | grep -q -F -f "$work/build-id"
+}
+# Print a reason for a reboot if the file of a loaded module was replaced since the boot. DKMS and some kernel packages do
+# that without asking for a reboot. The time of the inode counts, because a packaged file keeps the time of its build.
+replaced_modules() (
+    booted=$(sed -n 's/^btime //p' "$root/proc/stat" 2>/dev/null)
+    [ -n "$booted" ] && [ -r "$root/proc/modules" ] || exit 0
+    find "$root/lib/modules/$(uname -r)/" -name '*.ko*' 2>/dev/null | module_names |
+        awk 'FILENAME == ARGV[1] { loaded[$1] = 1; next } $1 in loaded { sub(/^[^ ]* /, ""); print }' "$root/proc/modules" - |
+        tr '\n' '\000' | xargs -0 -r stat -L -c '%Z %n' 2>/dev/null |
+        # No reboot would help against a time in the future.
+        awk -v booted="$booted" -v now="$(date +%s)" '$1 > booted + 0 && $1 <= now + 0 { sub(/^[^ ]* /, ""); print }' |
+        module_names | sort >"$work/new-modules"
+    replaced='' count=0
+    while read -r module file; do
+        case "$replaced," in *" $module,"*) continue ;; esac
+        ! is_loaded_build "$module" "$file" || continue
+        count=$((count + 1))
+        [ "$count" -le 5 ] || { replaced="$replaced and others" && break; }
+        replaced="$replaced${replaced:+,} $module"
+    done <"$work/new-modules"
+    [ -z "$replaced" ] || echo "loaded kernel modules were replaced:$replaced"
+)
 
 # Print the newest kernel that a plan installs: its version for apt, and else the version of its package.
 planned_kernel() { # plan

@@ -152,7 +152,7 @@ names() { # option, value: one valid package name a line
 # The options. "exclude" and "only" hold one name per line; those of "exclude" may be patterns.
 dry_run=false exclude='' only='' only_given=false security_only=false
 dist_upgrade=false autoremove=false conffiles=keep lock_timeout=300 repair=false
-restart_services=false restart_except='' restart_also='' known_inventory='' node_limits=''
+restart_services=false restart_except='' restart_also='' reboot_rule=never known_inventory='' node_limits=''
 # These need a script that sets "can_limit" or "can_rate"; their lists are separated by commas.
 limited=false versions='' untested='' if_gone=skip if_untested=skip fixes=''
 
@@ -162,6 +162,8 @@ further_option() { # option, value; false if this script does not have it
         --restart-except:*) restart_except="$restart_except $(printf '%s' "$2" | tr ',' ' ')" ;;
         --node:*) node_limits="$node_limits,$2" ;;
         --restart-also:*) restart_also="$restart_also,$2" ;;
+        --reboot:*)
+            case $2 in never | if-required | always) reboot_rule=$2 ;; *) fail 2 "$1 must be never, if-required or always." ;; esac ;;
         --versions:true:*) limited=true versions="$versions,$2" ;;
         --untested:true:*) untested="$untested,$2" ;;
         --if-gone:true:* | --if-untested:true:*)
@@ -177,7 +179,7 @@ options() { # the script's own arguments
     while [ $# -gt 0 ]; do
         case $1 in
             --*=*) option=${1%%=*} value=${1#*=} ;;
-            --exclude | --only | --conffiles | --lock-timeout | --restart-except | --restart-also | --versions | --untested | --if-gone | --if-untested | --fixes)
+            --exclude | --only | --conffiles | --lock-timeout | --restart-except | --restart-also | --reboot | --versions | --untested | --if-gone | --if-untested | --fixes)
                 [ $# -gt 1 ] || fail 2 "$1 requires a value."
                 option=$1 value=$2 && shift ;;
             *) option=$1 value='' ;;

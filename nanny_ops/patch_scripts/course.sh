@@ -201,6 +201,7 @@ reboot_notes() {
         if [ ! -s "$work/why" ] && [ "$required" = true ]; then required=false; fi
     else
         for image in "$root"/boot/*-ucode.img; do new_microcode %Z "$image"; done >"$work/why"
+        replaced_modules >>"$work/why"
         [ ! -s "$work/why" ] || required=true
         cat "$work/reasons" >>"$work/why"
         running=$(uname -r) newest=$(newest_kernel)
@@ -285,19 +286,19 @@ carry_out() { # arguments for perform
     : >"$work/reasons"
     mv "$said" "$work/performed" 2>/dev/null
     mv "$said.errors" "$work/performed.errors" 2>/dev/null
-    if [ -z "$stopped" ] && ! $is_offline && { [ "$performed" -eq 0 ] || went_on; }; then report_services true; else report_services false; fi
-    [ -z "$not_back" ] || also "$not_back"
-    after
-    reboot_notes
-    report_next_boot "$work/plan"
-    report_inventory "$manager" "$(uname -m)"
-    print_list "$work/done"
     [ ! -s "$work/scripts" ] || also "$(awk -F '\t' -v ORS='; ' '{ print "the " $2 " of " $1 " failed" ($3 == "" ? "" : " (" $3 ")") }' "$work/scripts" | sed 's/; $//')"
     for how in fetched installed; do
         some=$(awk -F '\t' -v ORS='; ' -v how="$how" '($3 == "failed") == (how == "installed") { print $1 " (" $2 ")" }' "$work/unfetched")
         [ -z "$some" ] || also "not $how: ${some%; }"
     done
     [ -z "$incomplete" ] || also "not refreshed, so their updates are unknown: $incomplete"
+    may_restart=false
+    if [ -z "$stopped" ] && ! $is_offline && { [ "$performed" -eq 0 ] || went_on; }; then may_restart=true; fi
+    after
+    report_services "$may_restart" reboot_notes
+    [ -z "$not_back" ] || also "$not_back"
+    report_inventory "$manager" "$(uname -m)"
+    print_list "$work/done"
     if [ -n "$stopped" ]; then
         finish "$stopped" "the script was stopped by a signal."
     elif [ -s "$work/unfetched" ] && [ ! -s "$work/done" ]; then

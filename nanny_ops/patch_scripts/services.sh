@@ -3,6 +3,7 @@
 #
 # nanny-ops: restart-services
 # nanny-ops: restart-also
+# nanny-ops: reboot
 #
 # A script provides package_files, which prints a package and one of its files on each line, separated by a tab; it may
 # leave out the files that contain no line of $work/stems, and calls mark_code_unread if it fails. Its install_times
@@ -305,8 +306,15 @@ named_services() {
     done
 }
 
+# Whether the caller will reboot the target after this run, by the rule in --reboot. The caller does not reboot after a
+# partial run, or if the next boot would fail. "required" and $work/boot-notes must be set.
+is_reboot_certain() {
+    [ -z "$partly" ] && ! grep -q -F '"code":"next_boot"' "$work/boot-notes" || return 1
+    case $reboot_rule:$required in always:* | if-required:true) ;; *) return 1 ;; esac
+}
+
 # Restart the stale services one after the other; a dry run only decides. $work/not-restarted gets name and reason.
-restart_stale() {
+restart_stale() { # true if a reboot follows, which restarts all services anyway
     : >"$work/tried"
     { cut -f 2,3 "$work/processes" && named_services; } | sort -u >"$work/wanted"
     [ -s "$work/wanted" ] || return 0
@@ -314,6 +322,7 @@ restart_stale() {
     in_start_order <"$work/wanted" >"$work/candidates"
     while IFS="$tab" read -r name kind; do
         why=$(why_not_restarted "$name" "$kind")
+        if [ -z "$why" ] && $1; then why=reboot; fi
         if [ -z "$why" ] && ! $dry_run; then
             if grep -q -x -F -e "$name" "$work/stale"; then
                 echo "Restarting $name, which uses files that were replaced."
@@ -363,13 +372,17 @@ note_partial() {
     if [ "$partly" = "$not_back" ]; then note ended how partial by restarts; else note ended how partial; fi
 }
 
-# Print the notes on services. Afterwards $work/stale has the names of those that still run replaced files, and
-# "not_back" a sentence on those that did not start again.
-report_services() { # true if the upgrade went well enough for restarts
+# Restart services, and print the notes on services, the reboot and the next boot. Afterwards "not_back" has a sentence on
+# the services that did not start again. The reboot is determined first, because a certain reboot replaces the restarts.
+report_services() { # true if the upgrade went well enough for restarts; the function that notes the reboot and sets "required"
     : >"$work/not-restarted"
     : >"$work/owners"
     find_stale
-    if $restart_services && $1; then restart_stale; fi
+    "$2" >"$work/boot-notes"
+    report_next_boot "$work/plan" >>"$work/boot-notes"
+    if $restart_services && $1; then
+        if is_reboot_certain; then restart_stale true; else restart_stale false; fi
+    fi
     if [ -n "$known_inventory" ] && [ -s "$work/stale" ]; then stale_packages >"$work/owners"; fi
     [ ! -e "$work/code-unread" ] || echo 'The modules or packages of some processes could not be read, so more services may need a restart.'
     awk -F '\t' '$2 == "failed" { print $1 }' "$work/not-restarted" >"$work/not-back"
@@ -378,4 +391,5 @@ report_services() { # true if the upgrade went well enough for restarts
         notes service name why packages
     not_back=$(tr '\n' ' ' <"$work/not-back" | sed 's/ $//; s/^./these services did not start again: &/')
     $dry_run || report_profile after "$1"
+    cat "$work/boot-notes"
 }

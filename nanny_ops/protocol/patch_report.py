@@ -132,6 +132,7 @@ WHY_NOT_RESTARTED = {
     "job": "a job or backup may be in progress",
     "needrestart": "excepted in the configuration of needrestart",
     "no_service": "not a service",
+    "reboot": "waiting for the reboot",
     "failed": "did not start again",
     "still_stale": "old processes outlived the restart",
 }

@@ -85,6 +85,13 @@ def test_a_harmed_canary_works_in_the_morning(guests: tuple[str, ...], harm: Har
     assert night.damaged == {guests[0]}
 
 
+def test_library_that_breaks_a_service_is_found_after_the_reboot_without_an_earlier_restart() -> None:
+    night = played(Scenario(guests=PLAIN, offers_services=False, harms={"wiki": Harm.LIBRARY_BREAKS}))
+    assert any("Not restarted: wiki.service (waiting for the reboot)" in entry for entry in night.story)
+    assert not any("Restarted: " in entry for entry in night.story)
+    assert (night.damaged, night.broken, night.pending["wiki"]) == ({"wiki"}, [], ["openssl"])
+
+
 def test_the_night_after_dpkg_has_stopped_installs_the_other_updates() -> None:
     night = played(Scenario(guests=PLAIN, harms={"wiki": Harm.DPKG_STOPS}), next_night=True)
     assert night.nights == 2

@@ -59,7 +59,10 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
         options += ("--restart-also=listed.service,qemu.slice",)
         foreseen = read(machine.run(["sh", "/root/apt.sh", "--dry-run", *options]).stdout)
         assert machine.must("sh", "-c", started).split() == before
-        done = machine.run(["sh", "/root/apt.sh", *options])
+        postponed = read(machine.run(["sh", "/root/apt.sh", *options, "--reboot=always"]).stdout)
+        assert machine.must("sh", "-c", started).split() == before
+        # The run above has installed the update; no reboot is required, so this run restarts the services.
+        done = machine.run(["sh", "/root/apt.sh", *options, "--reboot=if-required"])
         after = machine.must("sh", "-c", started).split()
         machine.must("dpkg", "--unpack", "/root/shared.deb")  # replaces the library again, and stays unconfigured
         assert machine.run(["sh", "/root/apt.sh", *options]).exit_code == 6
@@ -73,6 +76,8 @@ def test_stale_services_are_restarted_unless_they_must_not_be(tmp_path: Path) ->
     left |= {"base.service": "protected", "db.service": "excepted"}  # their restart would take corosync and mine along
     assert {item.name: item.why for item in foreseen.stale} == left | {"web.service": "", "picky.service": ""}
     assert {package for item in foreseen.stale for package in item.packages} == {"nanny-demo-shared"}
+    waiting = dict.fromkeys(["web.service", "picky.service"], "reboot")
+    assert ({item.name: item.why for item in postponed.stale}, postponed.restarted) == (left | waiting, [])
     notes = read(done.stdout)
     assert {item.name: item.why for item in notes.stale} == left | {"picky.service": "failed"}
     assert (done.exit_code, sorted(notes.restarted)) == (4, ["named.service", "web.service"])

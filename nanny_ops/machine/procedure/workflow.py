@@ -28,6 +28,7 @@ from nanny_ops.machine.procedure import (
     reason,
     rebalancing,
     replacements,
+    restarts,
     rollback,
     script_record,
     sight,
@@ -464,7 +465,8 @@ def script_options(context: JobContext) -> list[str]:
     """Return the options that the job itself gives its script. Raises StepFailed, OSError."""
     if context.plan.downgrade is not None:
         return ordered.begin(context, context.plan.downgrade)
-    return [*repair_options(context), *saving.options(context), *replacements.options(context)]
+    sources = (repair_options, saving.options, replacements.options, restarts.options)
+    return [option for source in sources for option in source(context)]
 
 
 def repair_options(context: JobContext) -> list[str]:

@@ -401,10 +401,16 @@ def _of_reboot(facts: Facts, patch: OrderFacts) -> Iterator[VerdictReason]:
             yield _reason("not_watched")
     elif report.reboot_required:
         yield _reason("reboot_required", names=report.reboot_why)
-    elif daemons := not_running.ceph_daemons(report.services):
-        yield _reason("reboot_required", names=(f"Ceph's {daemon}" for daemon in daemons))
+    elif waiting := _waiting_for_reboot(report):
+        yield _reason("reboot_required", names=waiting)
     elif report.reboot_required is None and facts.reboot_rule == "if-required" and _changed(patch, []):
         yield _reason("reboot_unknown")
+
+
+def _waiting_for_reboot(report: PatchReport) -> list[str]:
+    """Return the services that run old code until a reboot, although no package asks for a reboot."""
+    postponed = [service.name for service in report.stale if service.why == "reboot"]
+    return postponed or [f"Ceph's {daemon}" for daemon in not_running.ceph_daemons(report.services)]
 
 
 def _of_clients(report: PatchReport) -> Iterator[VerdictReason]:

@@ -259,11 +259,12 @@ class Apt:
         guest, versions = self.guest, self.guest.disk.versions
         replaced = [name for name in (LIBRARY, *MODULES) if guest.service_has.get(name) != versions.get(name)]
         if replaced and not guest.service_has_failed:
-            if may_restart and self._has("restart-services"):
+            may_restart = may_restart and self._has("restart-services")
+            if may_restart and not self._is_reboot_certain():
                 guest.start_service(guest.stage.seconds())
                 self._note("restarted", name=guest.unit)
             else:
-                self._note("service", name=guest.unit, why="", packages=" ".join(replaced))
+                self._note("service", name=guest.unit, why="reboot" if may_restart else "", packages=" ".join(replaced))
         if not self._has("dry-run"):
             self._note("profile", stage="after", rows=health.profile(guest))
         why = []
@@ -281,6 +282,12 @@ class Apt:
             self._note("pinned", name=name, version=version)
         if self._has("inventory"):
             self._report_inventory()
+
+    def _is_reboot_certain(self) -> bool:
+        booted, versions = self.guest.booted_with, self.guest.disk.versions
+        is_required = any(booted[name] != versions[name] for name in (INIT, KERNEL) if name in versions)
+        rule = self._list("reboot")
+        return not self.partly and (rule == ["always"] or (rule == ["if-required"] and is_required))
 
     def _report_inventory(self) -> None:
         rows = [f"{name} {_published(name, version)} amd64 - - - " for name, version in self.guest.packages.items()]

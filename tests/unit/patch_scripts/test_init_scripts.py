@@ -58,6 +58,7 @@ def table(awk: Path, guest: Path) -> set[str]:
     return {" ".join(row.split()[:7]) for row in call(awk, ("init_scripts",), "root=$work; script_services", guest)}
 
 
+@pytest.mark.safeguard
 def test_a_service_is_its_daemon_and_not_its_supervisor(awk: Path, guest: Path) -> None:
     assert table(awk, guest) == {
         "service worker running 112 supervisor 27 enabled",

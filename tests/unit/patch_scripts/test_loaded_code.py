@@ -57,6 +57,7 @@ def running(folder: Path, *argv: str) -> Iterator[int]:
         yield process.pid
 
 
+@pytest.mark.safeguard
 @pytest.mark.parametrize("language", SOURCES)
 def test_imports_are_followed_and_comments_are_not(awk: Path, tmp_path: Path, language: str) -> None:
     files = SOURCES[language]
@@ -64,6 +65,7 @@ def test_imports_are_followed_and_comments_are_not(awk: Path, tmp_path: Path, la
     assert loaded(awk, tmp_path, tmp_path / next(iter(files))) == {name for name in files if "unused" not in name}
 
 
+@pytest.mark.safeguard
 def test_odd_names_stay_text_and_only_regular_files_are_read(awk: Path, tmp_path: Path) -> None:
     folder = tmp_path / "my $HOME; `app`"
     write(folder, {"a.py": "import pipe, folder, endless, b", "folder.py/x": "", "b.py": "import a"})

@@ -8,7 +8,7 @@ from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.agents.restart import unit_problem
 from tests.unit.patch_scripts.apt_parts import call
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.safeguard]
 
 REFUSED = ["rc", "rcS", "rcK", "halt", "reboot", "killprocs", "mount-ro", "pve-manager", "systemd-soft-reboot"]
 
@@ -26,7 +26,7 @@ def run_scripts(awk: Path, work: Path, *, dry_run: bool) -> list[str]:
         awk_matches='function matches(name, glob) {{ gsub(/[*]/, ".*", glob); return name ~ "^" glob "$" }} '
         sleep() {{ :; }}; note() {{ :; }}
         touch "$work/processes" "$work/stale" "$work/calls"
-        restart_stale >/dev/null; cat "$work/calls"
+        restart_stale false >/dev/null; cat "$work/calls"
     """
     return call(awk, ("init_scripts", "services"), text, work)
 

@@ -11,7 +11,7 @@ from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
 from nanny_ops.protocol.finding import TOPICS
-from nanny_ops.protocol.patch_report import Protection, RemainingPackage, Watch
+from nanny_ops.protocol.patch_report import Protection, RemainingPackage, StaleService, Watch
 from nanny_ops.protocol.rehearsal import Rehearsal
 from nanny_ops.protocol.report import ReportItem, ReportSection, WorkReport, as_text, last_night, newest, shorten
 from tests.fakes.simulated_fleet import PERSON, TEAM, SimulatedFleet
@@ -58,6 +58,25 @@ def test_a_guest_with_several_warnings_and_a_note_is_one_item_that_has_them_all(
     assert "y2 (container 101 on pve1): patched unprotected, needs a reboot, security updates left" in text
     assert ["no snapshots" in text, "left: php" in text, "sshd_config" in text, text.count("y2")] == [True] * 3 + [1]
     assert "2 had a snapshot, 1 had no protection." in text
+
+
+def test_report_lists_the_restarts_and_the_reboot_of_each_target(sim: SimulatedFleet) -> None:
+    many = [f"worker{number}" for number in range(7)]
+    sim.machines["x1"].reported = {"restarted": ["nginx"]}
+    sim.machines["y2"].reported = {"restarted": many}
+    sim.machines["z3"].reboot_required = True
+    report = play(sim, reboot="if-required")
+    brief = text_of(report)
+    assert "- z3: rebooted" in brief
+    assert f"Restarted {', '.join(many)}." in as_text(report.sections, "", 900)
+
+
+def test_services_that_wait_for_a_skipped_reboot_are_reported(sim: SimulatedFleet) -> None:
+    waiting = [StaleService(name="nginx", packages=["libssl3"], why="reboot")]
+    sim.machines["y2"].reported = {"stale": waiting, "watch": Watch(result="healthy", jobs=["backup.service"])}
+    report = play(sim, reboot="always")
+    assert "y2 (container 101 on pve1): needs a reboot" in text_of(report)
+    assert "Restart required: nginx (waiting for the reboot)." in text_of(report)
 
 
 def test_what_is_not_known_of_patched_guests_is_said(sim: SimulatedFleet) -> None:

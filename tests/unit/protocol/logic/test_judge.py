@@ -73,6 +73,7 @@ def test_an_order_that_never_began_has_changed_nothing(outcome: str, level: str)
         ),
         (order(stale=[StaleService(name="dbus", why="protected")]), []),
         (order(stale=[StaleService(name="php", why="still_stale")]), ["restart_required"]),
+        (order(stale=[StaleService(name="php", why="reboot")], reboot_required=False), ["reboot_required"]),
         (order(reboot_required=None), []),
         (OrderFacts(has_probes=True, package_count=1), ["not_verified"]),
     ],
