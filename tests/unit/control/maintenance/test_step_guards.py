@@ -171,3 +171,13 @@ def test_a_storage_server_is_cut_off_by_each_kind_of_restart_but_not_by_a_live_m
     for placement in (CONTAINER, replace(CONTAINER, method="ha"), STAYING):
         assert at_step(nodes, guest._cut_off, guests=[replace(STAYING, vmid=102), placement])
     assert not at_step(nodes, guest._cut_off, guests=[replace(CONTAINER, kind="qemu", method="live")])
+
+
+@pytest.mark.parametrize(("onboot", "state"), [(True, "ok"), (False, "failed")])
+def test_the_guest_of_the_control_plane_may_stay_only_if_the_boot_starts_it(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch, onboot: bool, state: str
+) -> None:
+    monkeypatch.setattr(guest.own_machine, "guests", lambda *_: [HERE])
+    reading = replace(nodes.cluster.read("pve1"), guests=[replace(HERE, onboot=onboot)])
+    gates = at_step(nodes, lambda run, node: guest.update(run, node, reading), {"allow_downtime": True}, step="check")
+    assert gates[-1].state == state
