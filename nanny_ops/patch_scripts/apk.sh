@@ -34,6 +34,7 @@ lock_words='unable to lock database|failed to lock'
 . "${0%/*}/coverage.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
+. "${0%/*}/other_release.sh"
 options "$@"
 if $autoremove; then echo "--autoremove has no effect: apk always removes packages that are not needed any more."; fi
 if $security_only; then fail 2 "--security-only: Alpine's indexes do not mark security updates."; fi
@@ -46,6 +47,7 @@ lock_files=$records/lock
 
 apk_() {
     if $dry_run || $fetched; then set -- --cache-dir "$work/cache" "$@"; fi
+    if [ -e "$work/repositories" ]; then set -- --repositories-file "$work/repositories" "$@"; fi
     # shellcheck disable=SC2086 # words without blanks
     unlocked apk --no-progress $quiet $missing "$@"
 }
@@ -95,6 +97,7 @@ if [ -f "$root/etc/apk/repositories" ] &&
 fi
 apk_ update
 code=$?
+cp "$said" "$work/descriptions"
 # "WARNING: updating and opening ADDRESS: why"; with apk 2, OpenSSL's certificate error comes before it.
 awk -v OFS='\t' "$awk_cause"'/:SSL routines:/ { ssl = $0; sub(/.*:SSL routines:[^:]*:/, "", ssl); sub(/:.*/, "", ssl); next }
     /^(WARNING|ERROR): / && match($0, /(https?|ftp|file):[^ ]*: |\/[^ ]*: /) {
@@ -119,6 +122,75 @@ if [ "$code" -ne 0 ] || [ -s "$work/missed" ]; then
     # Without this option, apk 2.14 and newer do nothing while any repository is unreachable.
     if knows --force-missing-repositories; then missing=--force-missing-repositories; fi
 fi
+
+# --- repositories of another release -------------------------------------------------------------------------------------
+
+# awk: an address without its credentials, which apk masks, and without the end that apk may add or remove.
+awk_address='function address(url) {
+    sub(/:\/\/[^\/]*@/, "://", url); sub(/(\/[^\/]*\/APKINDEX\.tar\.gz|\/+)$/, "", url)
+    return url
+}
+'
+list_sources() { # file, line
+    for file in "$root/etc/apk/repositories" "$root"/etc/apk/repositories.d/*.list "$root"/lib/apk/repositories.d/*.list; do
+        [ -f "$file" ] || continue
+        case $file in "$root"/lib/*) [ ! -e "$root/etc/apk/repositories.d/${file##*/}" ] || continue ;; esac
+        awk -v file="${file#"$root"}" 'NF && $1 !~ /^#/ { $1 = $1; print file "\t" $0 }' "$file"
+    done
+}
+# Print the address of each repository that belongs to another release, with that release. A repository shows its release
+# by the version of the release package. "community" has no such package, so the description of the index is read too:
+# Alpine's are Git tags, such as v3.21.2-40-g1a2b3c4, or a date on edge. An earlier release counts only if no repository
+# offers the installed release; otherwise the higher versions always win. A tagged repository (@edge) is left enabled:
+# apk uses it only for the packages that the administrator has added with that tag.
+find_other_releases() { # installed release, file of sources
+    apk_ policy alpine-release alpine-base || fail 100 "apk cannot list the versions of alpine-release$(describe_cause "$said.errors" "$said")."
+    awk -v OFS='\t' -v own="$1" "$awk_address"'
+        function rank(release,    part) { split(release, part, "."); return release == "edge" ? 1e9 : part[1] * 1000 + part[2] }
+        function offers(url, version,    part, release) {
+            split(version, part, ".")
+            release = url ~ /\/edge\/[a-z]+$/ || version ~ /_alpha/ || part[2] == "" ? "edge" : part[1] "." (part[2] + 0)
+            if ((url in tagged) && !(url in untagged)) return
+            if (rank(release) > rank(own)) other[url] = release; else if (release "" != own "") earlier[url] = release; else has_own = 1
+        }
+        FILENAME == ARGV[1] { if (/[\t ]@/) tagged[address($NF)] = 1; else untagged[address($NF)] = 1; next }
+        FILENAME == ARGV[2] { url = $NF; gsub(/^\[|\]$/, "", url); url = address(url); split(own, part, ".")
+            if (url ~ /\/(main|community|testing)$/ && $1 ~ ("^v(" part[1] "\\.[0-9]+\\.[0-9]+|20[0-9][0-9][0-9][0-9][0-9][0-9])([-_]|$)")) offers(url, substr($1, 2))
+            next }
+        / policy:$/ { is_release = $1 ~ /^alpine-(release|base)$/; next }
+        /^  [^ ].*:$/ { version = $1; next }
+        is_release && /^    / && $1 !~ /^@|lib\/apk\/db\/installed|^\/var\/tmp\/nanny-|^etc\/apk\/cache/ { offers(address($1), version) }
+        END {
+            if (!has_own) for (url in earlier) other[url] = earlier[url]
+            for (url in other) print url, other[url]
+        }' "$2" "$work/descriptions" "$said" | sort >"$work/other-release"
+}
+# Use a copy of the list without the repositories of other releases for this run, and report those repositories.
+keep_release() {
+    own=$(release VERSION_ID)
+    [ "$distribution" = alpine ] || own=$(cat "$root/etc/alpine-release" 2>/dev/null)
+    case $own in *_* | '') return ;; esac # edge has versions such as 3.22.0_alpha20250108
+    own=$(echo "$own" | cut -d . -f 1,2)
+    list_sources >"$work/sources"
+    find_other_releases "$own" "$work/sources"
+    [ -s "$work/other-release" ] || return 0
+    : >"$work/repositories"
+    awk -F '\t' -v OFS='\t' -v kept="$work/repositories" "$awk_address"'FILENAME == ARGV[1] { other[$1] = $2; next }
+        { url = $2; sub(/^v[23] /, "", url); url = address(url) }
+        url in other { file[url] = " in " $1; next }
+        { print $2 >kept }
+        END { for (url in other) print url file[url], other[url] }' "$work/other-release" "$work/sources" | sort | report_other_releases "$own"
+    # apk 3 can build an address from variables, so check that the repositories are really gone.
+    cut -f 1 "$work/other-release" >"$work/dropped"
+    apk_ update
+    cp "$said" "$work/descriptions"
+    sed "s/^/-$tab/" "$work/repositories" >"$work/sources"
+    find_other_releases "$own" "$work/sources"
+    if cut -f 1 "$work/other-release" | grep -x -F -f "$work/dropped" >"$work/still"; then
+        fail_other_release "$(head -n 1 "$work/still")"
+    fi
+}
+keep_release
 
 # Every package older than its available version: "name-1.0-r0   < 1.1-r0".
 apk_ version -l '<'

@@ -33,6 +33,7 @@ lock_words='another copy is running|waiting for process with pid|failed to obtai
 . "${0%/*}/coverage.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
+. "${0%/*}/other_release.sh"
 . "${0%/*}/rpm.sh"
 options "$@"
 version=$(release VERSION_ID)
@@ -53,6 +54,7 @@ COLUMNS=1000 # dnf5 folds its table at this width, in the middle of words
 export COLUMNS
 
 dnf_() { # dnf with the common options; the private folders of a dry run are in $private
+    if $none_enabled; then no_output && return; fi
     # shellcheck disable=SC2086 # options without blanks, as dnf itself splits them
     set -- dnf -y $private --nobest "--setopt=*.skip_if_unavailable=$skip" $disabled $exclusions "$@"
     $five || set -- "$@" --setopt=exit_on_lock=True
@@ -60,7 +62,7 @@ dnf_() { # dnf with the common options; the private folders of a dry run are in 
 }
 # dnf5 does not say which repository it skips, so it must skip none by itself; those that fail are in $disabled.
 if $five; then skip=False unfiltered='--setopt=disable_excludes=*'; else skip=True unfiltered=--disableexcludes=all; fi
-disabled=''
+disabled='' none_enabled=false
 exclude_for_node
 exclude_by_option
 
@@ -119,11 +121,30 @@ fi
 format="%{name}$tab%{arch}$tab%{epoch}:%{version}-%{release}$tab%{repoid}$tab%{downloadsize}"
 if $five; then format="$format\\n"; fi
 wanted=$exclusions exclusions=''
-dnf_ -q "$unfiltered" repoquery --upgrades --latest-limit=1 --qf "$format" ||
-    fail 100 "dnf cannot list updates$(describe_cause "$said.errors" "$said")."
-grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
-    sub(/^(0|\(none\)):/, "", version)
-    print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5 }' | sort -u >"$work/offered"
+query() { # file, arguments of repoquery; writes name, version, repository, size
+    into=$1
+    shift
+    dnf_ -q "$unfiltered" repoquery "$@" --qf "$format" || fail 100 "dnf cannot list updates$(describe_cause "$said.errors" "$said")."
+    grep '	' "$said" | awk -F '\t' -v OFS='\t' -v native="$native" '{ version = $3
+        sub(/^(0|\(none\)):/, "", version)
+        print ($2 == native || $2 == "noarch" ? $1 : $1 "." $2), version, $4, $5 }' | sort -u >"$into"
+}
+list_offered() {
+    query "$work/offered" --upgrades --latest-limit=1
+}
+updates_by_repository() {
+    cat "$work/offered"
+}
+list_release_offers() { # package
+    query "$work/both" --available "$1"
+    cut -f 2,3 "$work/both" >"$work/release-offers"
+}
+disable_repositories() { # file
+    disabled="$disabled $(sed 's/^/--disablerepo=/' "$1")"
+    cut -f 1 "$work/missed-why" "$work/other-release" | grep -q -v -x -F -f - "$work/repositories" || none_enabled=true
+}
+list_offered
+keep_release /etc/yum.repos.d /etc/yum/vars/releasever /etc/dnf/vars/releasever
 
 # Advisories: which packages have an uninstalled security advisory, and whether there are any at all.
 if $five; then advisories='advisory list'; else advisories='updateinfo list'; fi
@@ -137,9 +158,7 @@ if [ ! -s "$work/security" ]; then # the list of all advisories is long, and nee
     [ -s "$work/advised" ] || has_security=false
 fi
 exclusions=$wanted
-if $security_only && ! $has_security; then
-    fail 2 "--security-only: no repository of this system marks security updates."
-fi
+require_advisories
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 
@@ -248,6 +267,7 @@ perform() {
 }
 
 after() {
+    none_enabled=false # this command works without a repository
     dnf_ -q needs-restarting -r
     if grep -q 'Core libraries or services have been updated' "$said"; then
         tool_says=true

@@ -150,6 +150,108 @@ list_available() { # from $work/offered: name, version, repository
         flagged >"$work/available"
 }
 
+# --- repositories of another release -------------------------------------------------------------------------------------
+
+# awk: release_of gives the release in a version of the package that owns os-release: the major version, and on SUSE also
+# the service pack. built_for gives the release in a package's build tag (el9, fc42; SUSE's 150600, lp156 and bp156), and
+# sets "family" to the kind of the tag.
+awk_releases='function release_of(version,    part) {
+    sub(/^[0-9]+:/, "", version); sub(/-.*/, "", version); split(version, part, ".")
+    return part[1] (manager == "zypper" && part[2] != "" ? "." part[2] : "")
+}
+function built_for(version) {
+    sub(/.*-/, ".", version); family = manager
+    if (manager != "zypper" && match(version, /[.+_](el|fc)[0-9]+/)) {
+        family = substr(version, RSTART + 1, 2)
+        return substr(version, RSTART + 3, RLENGTH - 3)
+    }
+    if (manager == "zypper" && match(version, /\.[lb]p[0-9][0-9][0-9]\./)) return substr(version, RSTART + 3, 2) "." substr(version, RSTART + 5, 1)
+    if (manager == "zypper" && version ~ /^\.[1-9][0-9]0[0-9]00\./) return substr(version, 2, 2) "." substr(version, 5, 1)
+    return family = ""
+}
+'
+
+# Print the package that owns os-release. Print nothing for a rolling distribution, which has a date as its version or is
+# Rawhide, and for a derivative whose package does not have the version of the distribution.
+release_package() {
+    case $(release VERSION_ID):$(release REDHAT_BUGZILLA_PRODUCT_VERSION) in
+        [0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]* | *:rawhide) return ;;
+    esac
+    rpm -q --file --qf '%{NAME}\t%{VERSION}\n' /usr/lib/os-release /etc/os-release 2>/dev/null |
+        awk -F '\t' -v manager="$manager" -v own="$(release VERSION_ID)" "$awk_releases"'
+            NF == 2 && release_of($2) == release_of(own) { print $1; exit }'
+}
+
+# Print each repository that belongs to another release, with that release. There are two signs:
+# - The repository offers the release package of a later release. An earlier release counts only if no repository offers
+#   the installed release; otherwise the higher versions always win.
+# - The repository replaces a package of the distribution with one built for a later release: AppStream, for example,
+#   has no release package. A vendor's package counts only after another sign was found, as when $releasever was changed.
+find_other_releases() { # release package
+    awk -F '\t' -v OFS='\t' -v manager="$manager" -v package="$1" -v own="$(release VERSION_ID)" "$awk_releases"'
+        function mark(repository, release) { if (!(repository in other)) { other[repository] = release; count++ } }
+        BEGIN { own = release_of(own) + 0 }
+        FILENAME == ARGV[1] { count++; next }
+        FILENAME == ARGV[2] { built_for($2); tag[$1] = family; vendor[$1] = tolower($3) ~ /^(open)?suse/ ? "SUSE" : $3; next }
+        FILENAME == ARGV[3] { release = release_of($1)
+            if (release + 0 > own) mark($2, release); else if (release + 0 < own) earlier[$2] = release; else has_own = 1
+            next }
+        { sub(/\.i[3-6]86$/, "", $1); release = built_for($2) }
+        release + 0 > own && family == tag[$1] { if (vendor[$1] == vendor[package]) mark($3, release); else vendors[$3] = release }
+        END {
+            if (!has_own) for (repository in earlier) mark(repository, earlier[repository])
+            if (count) for (repository in vendors) mark(repository, vendors[repository])
+            for (repository in other) print repository, other[repository]
+        }' "$work/other-release" "$work/vendors" "$work/release-offers" - | sort
+}
+
+# Disable the repositories of other releases for this run, report them, and remove their updates from $work/offered.
+# The script provides list_offered, updates_by_repository (prints name, version and repository), disable_repositories, and
+# list_release_offers (writes version and repository of each offer of a package to $work/release-offers).
+keep_release() { # folder of the repository files, then the files that can override $releasever
+    : >"$work/other-release"
+    package=$(release_package)
+    [ -n "$package" ] || return 0
+    rpm -qa --qf '%{NAME}\t%{VERSION}-%{RELEASE}\t%{VENDOR}\n' >"$work/vendors" || fail 100 "rpm cannot list the installed packages."
+    list_release_offers "$package"
+    # Only the newest update of a package is listed, so one repository can hide another.
+    while updates_by_repository | find_other_releases "$package" >"$work/found" && [ -s "$work/found" ]; do
+        cut -f 1 "$work/found" >"$work/found-names"
+        if cut -f 1 "$work/other-release" | grep -x -F -f "$work/found-names" >"$work/still"; then break; fi
+        cat "$work/found" >>"$work/other-release"
+        : >"$work/release-offers"
+        disable_repositories "$work/found-names"
+        list_offered
+    done
+    own=$(release VERSION_ID)
+    [ "$manager" = zypper ] || own=${own%%.*}
+    name_sources "$@" | report_other_releases "$own"
+    [ ! -s "$work/still" ] || fail_other_release "$(head -n 1 "$work/still")"
+}
+name_sources() { # as keep_release; prints each repository of $work/other-release with the files that define it
+    folder=$1 overrides=''
+    shift
+    for file in "$@"; do
+        if [ -f "$root$file" ] && cut -f 2 "$work/other-release" | grep -q -x -F -e "$(head -n 1 "$root$file")"; then overrides=$file; fi
+    done
+    sort "$work/other-release" | while IFS="$tab" read -r repository other; do
+        file=$(grep -l -F -e "[$repository]" "$root$folder"/*.repo 2>/dev/null | head -n 1)
+        printf '%s\t%s\n' "$repository${file:+ in ${file#"$root"}}" "$other"
+    done
+    [ -z "$overrides" ] || printf '%s\t%s\n' "\$releasever in $overrides" "$(head -n 1 "$root$overrides")"
+}
+# dnf, yum and zypper refuse to run without an enabled repository. If all were disabled, their commands are replaced by this.
+no_output() {
+    : >"$said"
+    : >"$said.errors"
+}
+# Exit if --security-only cannot work. A disabled repository of another release explains missing advisories by itself.
+require_advisories() {
+    if $security_only && ! $has_security && [ ! -s "$work/other-release" ]; then
+        fail 2 "--security-only: no repository of this system marks security updates."
+    fi
+}
+
 # Set $exclusions, the options of dnf and yum, which understand patterns. No file name matches such a word.
 exclude_by_option() {
     exclusions=$(sed 's/^/--exclude=/' "$work/exclude")

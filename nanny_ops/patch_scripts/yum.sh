@@ -32,6 +32,7 @@ lock_words='another app is currently holding the yum lock|existing lock .*anothe
 . "${0%/*}/coverage.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
+. "${0%/*}/other_release.sh"
 . "${0%/*}/rpm.sh"
 options "$@"
 version=$(release VERSION_ID)
@@ -52,9 +53,11 @@ if $dry_run; then
 fi
 exclude_for_node
 exclude_by_option
+disabled='' none_enabled=false
 yum_() { # yum with the common options; the private folders of a dry run are in $private
+    if $none_enabled; then no_output && return; fi
     # shellcheck disable=SC2086 # options without blanks
-    unlocked yum -y $private --setopt=exit_on_lock=1 '--setopt=*.skip_if_unavailable=1' --skip-broken $exclusions "$@"
+    unlocked yum -y $private --setopt=exit_on_lock=1 '--setopt=*.skip_if_unavailable=1' --skip-broken $disabled $exclusions "$@"
 }
 
 # --- interrupted transactions ------------------------------------------------------------------------------------------
@@ -74,17 +77,29 @@ check_interrupted
 # --- available updates -------------------------------------------------------------------------------------------------
 
 $dry_run || yum_ -q clean expire-cache # then the next call looks for newer indexes
-# Query without exclusions and locks, so that the packages they hold back can be reported. Long rows are wrapped; each
-# has three fields.
+# Query without exclusions and locks, so that the packages they hold back can be reported.
 wanted=$exclusions exclusions=''
-yum_ --disableexcludes=all --disableplugin=versionlock list updates
-code=$?
-exclusions=$wanted
-sed '1,/^Updated Packages/d' "$said" >"$work/updates"
+query() { # file, arguments; writes name, version, repository
+    into=$1
+    shift
+    yum_ --disableexcludes=all --disableplugin=versionlock "$@"
+    code=$?
+    # Long rows are wrapped; each has three fields. Only foreign architectures are added to a package's name.
+    awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
+        !listing { listing = /^(Updated|Available) Packages/; next }
+        { for (i = 1; i <= NF; i++) { word[++n] = $i
+            if (n == 3) {
+                n = 0; name = word[1]; arch = name; sub(/.*\./, "", arch); sub(/^0:/, "", word[2])
+                if (arch == native || arch == "noarch") sub(/\.[^.]*$/, "", name)
+                print name, word[2], word[3], "" } } }' "$said" >"$into"
+    [ "$code" -eq 0 ] || grep -q -i 'No matching Packages to list' "$said.errors" ||
+        fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
+}
+list_offered() {
+    query "$work/offered" list updates
+}
+list_offered
 sed -n 's/^.*failure: .* from \([^ :]*\):.*/\1/p' "$said" "$said.errors" | sort -u >"$work/missed"
-if [ "$code" -ne 0 ] && ! grep -q -i 'No matching Packages to list' "$said.errors"; then
-    fail_refresh "the package indexes could not be refreshed$(describe_cause "$said" "$said.errors")."
-fi
 while read -r repository; do # a URL does not name its repository: it comes before the line that does, and again after it
     why=$(awk -v name="$repository" '/failure: .* from [^ :]*:/ { own = index($0, " from " name ":"); if (own) print text; text = ""; after = 1; next }
         after && /^(https?|ftp|file):/ { if (own) print; next }
@@ -92,28 +107,34 @@ while read -r repository; do # a URL does not name its repository: it comes befo
     printf '%s\t%s\n' "$repository" "$why"
 done <"$work/missed" >"$work/missed-why"
 report_missed "$work/missed-why"
-if [ -n "$incomplete" ] && [ "$(yum_ -q repolist enabled; grep -c '^[^ ]' "$said")" -le "$(($(wc -l <"$work/missed") + 1))" ]; then
+enabled_at_most() { # count; the list has a heading
+    yum_ -q repolist enabled
+    [ "$(grep -c '^[^ ]' "$said")" -le "$(($1 + 1))" ]
+}
+if [ -n "$incomplete" ] && enabled_at_most "$(wc -l <"$work/missed")"; then
     fail_refresh "no repository could be refreshed: $incomplete."
 fi
 
-read_installed
-# Only foreign architectures are added to a package's name, not the native one or noarch.
-awk -v OFS='\t' -v native="$native" '/^Obsoleting Packages/ { exit }
-    { for (i = 1; i <= NF; i++) { word[++n] = $i
-        if (n == 3) {
-            n = 0; name = word[1]; arch = name; sub(/.*\./, "", arch); sub(/^0:/, "", word[2])
-            if (arch == native || arch == "noarch") sub(/\.[^.]*$/, "", name)
-            print name, word[2], word[3], "" } } }' "$work/updates" >"$work/offered"
+updates_by_repository() {
+    cat "$work/offered"
+}
+list_release_offers() { # package; "list available" could omit the installed version
+    query "$work/both" --showduplicates list all "$1"
+    cut -f 2,3 "$work/both" >"$work/release-offers"
+}
+disable_repositories() { # file
+    disabled="$disabled $(sed 's/^/--disablerepo=/' "$1")"
+    if enabled_at_most 0; then none_enabled=true; fi
+}
+keep_release /etc/yum.repos.d /etc/yum/vars/releasever
 
-exclusions=''
+read_installed
 if yum_ -q --disableexcludes=all --disableplugin=versionlock updateinfo list all; then packages_in "$said"; fi >"$work/advised"
 if yum_ -q --disableexcludes=all --disableplugin=versionlock updateinfo list security; then packages_in "$said"; fi >"$work/security"
 exclusions=$wanted
 has_security=false
 if [ -s "$work/advised" ]; then has_security=true; fi
-if $security_only && ! $has_security; then
-    fail 2 "--security-only: no repository of this system marks security updates."
-fi
+require_advisories
 
 # --- the plan ----------------------------------------------------------------------------------------------------------
 

@@ -33,6 +33,7 @@ lock_words='system management is locked'
 . "${0%/*}/coverage.sh"
 . "${0%/*}/course.sh"
 . "${0%/*}/cause.sh"
+. "${0%/*}/other_release.sh"
 . "${0%/*}/rpm.sh"
 options "$@"
 begin suse opensuse sles
@@ -152,36 +153,50 @@ if [ "$code" -ne 0 ]; then
     fi
 fi
 
-if [ -n "$incomplete" ]; then
-    # zypper does nothing while any repository lacks an index; disable those in a copy of the list.
-    mkdir "$work/repos"
+disable_repositories() { # file of aliases or names; they are disabled in a copy of the list
+    cat "$1" >>"$work/disabled"
+    mkdir -p "$work/repos"
     for file in "$root"/etc/zypp/repos.d/*.repo; do
-        awk 'FILENAME == ARGV[1] { missed[$0] = 1; next }
+        awk 'FILENAME == ARGV[1] { disabled[$0] = 1; next }
             function out(    i) { for (i = 1; i <= n; i++) if (!(off && line[i] ~ /^enabled *=/)) print line[i]
                 if (off) print "enabled=0"
                 n = 0; off = 0 }
-            /^\[/ { out(); alias = $0; gsub(/[][]/, "", alias); if (alias in missed) off = 1 }
-            /^name *=/ { name = $0; sub(/^name *= */, "", name); if (name in missed) off = 1 }
+            /^\[/ { out(); alias = $0; gsub(/[][]/, "", alias); if (alias in disabled) off = 1 }
+            /^name *=/ { name = $0; sub(/^name *= */, "", name); if (name in disabled) off = 1 }
             { line[++n] = $0 }
-            END { out() }' "$work/missed" "$file" >"$work/repos/${file##*/}"
+            END { out() }' "$work/disabled" "$file" >"$work/repos/${file##*/}"
     done
-fi
+}
+# zypper does nothing while any repository lacks an index.
+if [ -n "$incomplete" ]; then disable_repositories "$work/missed"; fi
 
-# All packages with a newer version, including uninstallable ones.
-zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
-elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<update .*kind="package"/ {
-        printf "%s%s\t%s\t%s\t", end, full(attribute("arch")), attribute("edition-old"), attribute("edition"); end = "\n" }
-    /^ *<source / && end != "" { printf "%s", attribute("alias") }
-    END { printf "%s", end }' >"$work/offered"
+list_offered() { # all packages with a newer version, including uninstallable ones: name, old, new, repository
+    zypper_ --no-refresh list-updates --all || fail 100 "zypper cannot list updates$(describe_cause "$said" "$said.errors")."
+    elements "$said" | awk -v OFS='\t' -v native="$native" "$(attribute)"'/^<update .*kind="package"/ {
+            printf "%s%s\t%s\t%s\t", end, full(attribute("arch")), attribute("edition-old"), attribute("edition"); end = "\n" }
+        /^ *<source / && end != "" { printf "%s", attribute("alias") }
+        END { printf "%s", end }' >"$work/offered"
+}
+updates_by_repository() {
+    cut -f 1,3,4 "$work/offered"
+}
+list_release_offers() { # package
+    # By default zypper prints the names of repositories, which are not unique and can contain variables.
+    printf '[main]\nshowAlias = true\n' >"$work/zypper.conf"
+    zypper_ --config "$work/zypper.conf" --no-refresh search --details --match-exact --type package "$1" ||
+        fail 100 "zypper cannot list the versions of $1$(describe_cause "$said" "$said.errors")."
+    elements "$said" | awk -v OFS='\t' "$(attribute)"'/^<solvable / && attribute("repository") !~ /^(\(System Packages\)|@System)$/ {
+        print attribute("edition"), attribute("repository") }' >"$work/release-offers"
+}
+list_offered
+keep_release /etc/zypp/repos.d /etc/zypp/vars.d/releasever
 
 # Which repositories publish patches at all.
 zypper_ --no-refresh patches
 awk -F '|' '/\|/ && $3 !~ /Category/ { gsub(/^ +| +$/, "", $1); print $1 }' "$said" | sort -u >"$work/telling"
 has_security=false
 if [ -s "$work/telling" ]; then has_security=true; fi
-if $security_only && ! $has_security; then
-    fail 2 "--security-only: no repository of this system marks security updates."
-fi
+require_advisories
 
 # The packages of needed security patches: a patch conflicts with the versions that it replaces.
 zypper_ --no-refresh list-patches --category security

@@ -13,7 +13,7 @@ import pytest
 
 from nanny_ops.lab.images.image import cache_dir
 from nanny_ops.protocol.installed import InstalledPackage
-from tests.e2e.foreign import MANAGERS, Foreign, Manager
+from tests.e2e.foreign import MANAGERS, Foreign, Manager, Said
 from tests.support import shells
 from tests.support.containers import need_real_containers
 from tests.support.machines.manager_image import manager_image
@@ -437,3 +437,121 @@ def test_dnf_installs_the_tested_version_beside_a_newer_one(make: Make) -> None:
     assert (done.code, done.changes) == (0, {name: ALL[name] for name in ALL if name != "nanny-tls"}), done.stdout
     assert done.left == {"nanny-web": "newer_than_tested", "nanny-stuck": "tested_gone", "nanny-tls": "untested"}
     assert [(item.name, item.packages) for item in done.notes.stale] == [("nanny-web-nap", ["nanny-web"])]
+
+
+#: Arguments: repository, then "name version release vendor" for each package. "old" installs the packages instead.
+#: distro-release owns os-release, and writes its version into that file.
+PUBLISH = r"""set -e; repository=$1; shift; mkdir -p /srv/$repository
+for package; do
+    set -- $package
+    printf 'Name: %s\nVersion: %s\nRelease: %s\nVendor: %s\n' "$@" >/root/one.spec
+    printf 'Summary: x\nLicense: MIT\nBuildArch: noarch\n%%description\nx\n' >>/root/one.spec
+    if [ $1 = distro-release ]; then
+        printf '%%install\nmkdir -p %%{buildroot}/etc\n' >>/root/one.spec
+        echo "sed 's/^VERSION_ID=.*/VERSION_ID=$2/' /etc/os-release >%{buildroot}/etc/os-release" >>/root/one.spec
+        printf '%%files\n/etc/os-release\n' >>/root/one.spec
+    else
+        echo %files >>/root/one.spec
+    fi
+    rpmbuild -bb --quiet -D "_rpmdir /srv/$repository" -D '__os_install_post %{nil}' /root/one.spec
+done
+if [ $repository = old ]; then exec rpm --install /srv/old/noarch/*.rpm; fi
+createrepo_c -q /srv/$repository
+printf '[%s]\nname=Packages\nbaseurl=file:///srv/%s\ngpgcheck=0\nenabled=1\n' $repository $repository |
+    tee /etc/zypp/repos.d/$repository.repo >/etc/yum.repos.d/$repository.repo
+"""
+DNF, ZYPPER = MANAGERS[:2]
+FEDORA, ALMA = "ID=fedora\nVERSION_ID=0\n", 'ID=almalinux\nID_LIKE="rhel centos fedora"\nVERSION_ID=0\n'
+RAWHIDE = f"{FEDORA}REDHAT_BUGZILLA_PRODUCT_VERSION=rawhide\n"
+TUMBLEWEED = ZYPPER.release.replace("leap", "tumbleweed")
+
+
+def publish(foreign: Foreign, repository: str, *packages: str) -> None:
+    done = foreign.shell(PUBLISH, repository, *packages)
+    assert done.exit_code == 0, done.stderr
+
+
+def with_release(foreign: Foreign, os_release: str, version: str, tag: str) -> Foreign:
+    """Install a release package, two packages of the distribution and one of a vendor; enable no repository."""
+    foreign.shell('printf %s "$1" >/etc/os-release; rm /etc/yum.repos.d/* /etc/zypp/repos.d/*', os_release)
+    installed = (f"tool 1 {tag} Distro", f"library 1 {tag} Distro", f"app 1 {tag} Vendor")
+    publish(foreign, "old", f"distro-release {version} 1 Distro", *installed)
+    return foreign
+
+
+def other_release(said: Said) -> str:
+    return " ".join(caution.text for caution in said.notes.cautions if caution.code == "other_release")
+
+
+@pytest.mark.parametrize(
+    ("manager", "os_release", "own", "tag", "later", "later_tag"),
+    [
+        pytest.param(DNF, FEDORA, "41", "1.fc41", "42", "1.fc42", id="fedora"),
+        pytest.param(DNF, ALMA, "8.10", "1.el8_10", "9.5", "1.el9_5", id="almalinux"),
+        pytest.param(ZYPPER, ZYPPER.release, "15.5", "150500.3.1", "15.6", "lp156.1.1", id="leap"),
+    ],
+)
+def test_repositories_of_a_later_release_are_reported_and_the_other_updates_are_installed(
+    make: Make, *, manager: Manager, os_release: str, own: str, tag: str, later: str, later_tag: str
+) -> None:
+    foreign = with_release(make(manager), os_release, own, tag)
+    publish(foreign, "own", f"tool 2 {tag} Distro")
+    publish(foreign, "vendor", f"app 2 {tag} Vendor")
+    publish(foreign, "next", f"distro-release {later} 1 Distro", f"library 4 {later_tag} Distro")
+    # These two have no release package, and the first is hidden by the newer library of "next".
+    publish(foreign, "next-apps", f"library 3 {later_tag} Distro")
+    publish(foreign, "next-vendor", f"app 3 {later_tag} Vendor")
+    updates = dict.fromkeys(("tool", "app"), (f"1-{tag}", f"2-{tag}"))
+    for options in (["--dry-run"], ["--dist-upgrade"]):
+        said = foreign.patch(*options)
+        assert (said.code, said.changes, said.left) == (0, updates, {}), said.stdout
+        folder = "/etc/yum.repos.d" if manager is DNF else "/etc/zypp/repos.d"
+        sources = "; ".join(f"{name} in {folder}/{name}.repo" for name in ("next", "next-apps", "next-vendor"))
+        release = own.partition(".")[0] if manager is DNF else own
+        assert f": {sources}. To stay on {release}, change" in other_release(said), said.stdout
+        assert "To upgrade, " in other_release(said)
+        assert said.notes.reboot_required is False
+    assert foreign.shell("grep VERSION_ID /etc/os-release").stdout.decode() == f"VERSION_ID={own}\n"
+    assert foreign.shell(f"grep -r enabled=0 {folder}").exit_code == 1
+
+
+@pytest.mark.parametrize(
+    ("manager", "own", "other"),
+    [(DNF, "41", "42"), (DNF, "41", "40"), (ZYPPER, "15.5", "15.6")],
+    ids=["later", "earlier", "leap"],
+)
+def test_changed_releasever_installs_nothing_and_its_file_is_reported(
+    make: Make, manager: Manager, own: str, other: str
+) -> None:
+    foreign = with_release(make(manager), manager.release, own, "1")
+    publish(foreign, f"os{other}", f"distro-release {other} 1 Distro", "tool 2 1 Distro")
+    variable = "/etc/dnf/vars/releasever" if manager is DNF else "/etc/zypp/vars.d/releasever"
+    foreign.shell(f"mkdir -p /etc/zypp/vars.d; echo {other} >{variable}")
+    foreign.shell("sed -i 's|/srv/os.*|/srv/os$releasever|' /etc/yum.repos.d/* /etc/zypp/repos.d/*")
+    for options in ([], ["--dist-upgrade", "--autoremove"], ["--security-only"]):
+        said = foreign.patch(*options)
+        assert (said.code, said.changes, said.notes.reboot_required) == (0, {}, False), said.stdout
+        assert f"$releasever in {variable}" in other_release(said)
+
+
+@pytest.mark.parametrize(
+    ("manager", "os_release", "own", "tag", "new", "new_tag", "vendor_tag"),
+    [
+        pytest.param(DNF, ALMA, "9.4", "1.el9_4", "9.5", "1.el9_5", "1.el10", id="point-release"),
+        pytest.param(DNF, RAWHIDE, "43", "1.fc43", "44", "1.fc44", "1.fc44", id="rawhide"),
+        pytest.param(ZYPPER, ZYPPER.release, "15.6", "150400.1.1", "15.6", "150600.1.1", "lp160.1.1", id="leap"),
+        pytest.param(ZYPPER, TUMBLEWEED, "20260101", "1.1", "20260202", "2.1", "1.1", id="tumbleweed"),
+    ],
+)
+def test_point_releases_rolling_distributions_and_vendors_are_installed_without_a_warning(
+    make: Make, *, manager: Manager, os_release: str, own: str, tag: str, new: str, new_tag: str, vendor_tag: str
+) -> None:
+    foreign = with_release(make(manager), os_release, own, tag)
+    publish(foreign, "own", f"distro-release {new} 2 Distro", f"tool 2 {new_tag} Distro")
+    publish(foreign, "vendor", f"app 2 {vendor_tag} Vendor")
+    publish(foreign, "earlier", "distro-release 7.9 1 Distro")
+    said = foreign.patch()
+    assert (said.code, set(said.changes), other_release(said)) == (0, {"distro-release", "tool", "app"}, ""), (
+        said.stdout
+    )
+    assert foreign.shell("grep VERSION_ID /etc/os-release").stdout.decode() == f"VERSION_ID={new}\n"
