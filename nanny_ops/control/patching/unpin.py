@@ -53,7 +53,7 @@ class UnpinSpec:
 class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
     """Removes pins from a host or a guest. An order of a user also removes the pins of a search that is still open."""
 
-    name = UNPIN
+    name = "unpin"
     noun = "pin removal"
     request = UnpinRequest
     lifetime = timedelta(hours=1)
