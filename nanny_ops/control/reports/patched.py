@@ -12,7 +12,8 @@ from nanny_ops.protocol.text.plural import counted, first_of
 
 HEADING = "Patched"
 CHANGED = (Result.PATCHED, Result.REBOOTED, Result.NOT_REBOOTED, Result.FAILED_LATER)
-#: Facts of a patch that went as planned; the brief form counts protection and checks, and omits the others.
+#: Facts of a patch that went as planned; the brief form counts protection and checks, lists the restarts, and
+#: omits the others.
 _ROUTINE = frozenset({"snapshot", "backup", "rehearsed", "checked", "observed", "unwatched", "rechecked", "restarted"})
 
 
@@ -51,7 +52,23 @@ def groups(targets: Iterable[tuple[ReportTarget, str]]) -> Iterator[ReportItem]:
         status = ", ".join(filter(None, ["rebooted" if item.rebooted else "", pending]))
         found.setdefault((status, tuple(kind for kind in item.facts if kind not in _ROUTINE)), []).append(item)
     for (status, _), group in sorted(found.items(), key=lambda pair: (bool(pair[0][1]), pair[0])):
-        yield ReportItem(name=names_of(group), status=status, tone="ok", lines=remarks(group))
+        yield ReportItem(name=names_of(group), status=status, tone="ok", lines=[*_restarts(group), *remarks(group)])
+
+
+def interruptions(item: ReportTarget) -> str:
+    """Return whether a target was rebooted and which services were restarted; empty if neither happened."""
+    restarted = {"restarted": item.facts["restarted"]} if item.facts.get("restarted") else {}
+    return " ".join([*(["Rebooted."] if item.rebooted else []), *notes.sentences(restarted)])
+
+
+def _restarts(group: Sequence[ReportTarget]) -> list[str]:
+    """Return one line with the restarted services of a group, the most frequent first; the full report has them all."""
+    counts = Counter(service for item in group for service in item.facts.get("restarted", ()))
+    names = [
+        service if count == len(group) else f"{service} (on {count:,} of {len(group):,})"
+        for service, count in counts.most_common()
+    ]
+    return notes.sentences({"restarted": names}) if names else []
 
 
 def remarks(group: Sequence[ReportTarget]) -> list[str]:

@@ -16,9 +16,11 @@ AFTER_LOST_DATA = "If it received data in the lost time, enter that again; there
 
 def brief(entry: Entry) -> ReportItem:
     """Return the item for the summary."""
-    remarks = patched.remarks([entry.target]) if entry.target.result in patched.CHANGED else []
+    target, remarks = entry.target, []
+    if target.result in patched.CHANGED:
+        remarks = [patched.interruptions(target), *patched.remarks([target])]
     if entry.end:
-        remarks = [" ".join(remarks)]
+        remarks = [" ".join(filter(None, remarks))]
     return _item(entry, [*remarks, _pending(entry)])
 
 

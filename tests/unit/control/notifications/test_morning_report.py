@@ -197,7 +197,7 @@ def test_a_rollback_is_told_once_with_its_cause_and_what_follows(site: Site, siz
     fleet.publish("cart", breaks=("shop",))
     sent = night(site, fleet)
     keep(f"rollback-{size}", sent, fleet)
-    assert [sent[-1]["body"].count(text) for text in ("shop", "No module named", "Next: ")] == [1, 1, 1]
+    assert [sent[-1]["body"].count(text) for text in ("- shop", "No module named", "Next: ")] == [1, 1, 1]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

@@ -67,8 +67,16 @@ def test_report_lists_the_restarts_and_the_reboot_of_each_target(sim: SimulatedF
     sim.machines["z3"].reboot_required = True
     report = play(sim, reboot="if-required")
     brief = text_of(report)
+    assert "  Restarted nginx (on 1 of 2), worker0 (on 1 of 2), " in brief
     assert "- z3: rebooted" in brief
     assert f"Restarted {', '.join(many)}." in as_text(report.sections, "", 900)
+
+
+def test_target_that_needs_attention_lists_its_restarts_and_its_reboot(sim: SimulatedFleet) -> None:
+    guest = sim.machines["y2"]
+    guest.reboot_required, guest.protection = True, Protection(why_not="Its storage has no snapshots.")
+    guest.reported = {"restarted": ["nginx"]}
+    assert "  Rebooted. Restarted nginx.\n" in text_of(play(sim, reboot="if-required"))
 
 
 def test_services_that_wait_for_a_skipped_reboot_are_reported(sim: SimulatedFleet) -> None:

@@ -72,7 +72,7 @@ def make(site: Site, guilty: str = "shop", kind: type = Fleet, rollbacks: int = 
 
 def only_item(report: WorkReport, name: str) -> tuple[str, ReportItem]:
     """Return the heading and the item of a guest; the full report adds its packages and its routine facts."""
-    for sections, most in ((report.sections, 8), (report.summary, 6)):
+    for sections, most in ((report.sections, 8), (report.summary, 7)):
         ((heading, item),) = [(one.heading, item) for one in sections for item in one.items if item.name == name]
         sentences = [part.strip('."') for line in (*item.lines, item.advice) for part in re.split(r'(?<=[."]) ', line)]
         assert len(item.lines) <= most
