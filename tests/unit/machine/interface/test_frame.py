@@ -116,6 +116,7 @@ def test_verb_list_is_exactly_the_expected_set():
         "StartJob rollback",
         "StartJob drain",
         "StartJob readiness",
+        "StartJob unpin",
         "GetJob",
         "CancelJob",
         "DecideJob",

@@ -58,7 +58,8 @@ def test_without_a_check_in_between_the_next_night_leaves_the_versions_on_that_g
     (warning,) = warnings(fleet)
     assert warning.startswith("wiki: 2 updates held back after your rollback")
     assert "Security fixes among them: libssl." in warning
-    assert warning.endswith("nanny-ops hold remove 'app 2' --guest 100")
+    assert "nanny-ops hold remove 'app 2' --guest 100" in warning
+    assert warning.endswith("nanny-ops hold remove 'libssl 2' --guest 100")  # the pinned security update
 
 
 def test_a_hold_without_a_security_fix_raises_no_alarm_and_ends_with_a_newer_version(fleet: PackagedFleet) -> None:
