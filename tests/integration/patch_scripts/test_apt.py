@@ -605,11 +605,11 @@ def test_a_host_needs_a_reboot_for_microcode_that_came_after_its_boot(debian, co
     assert notes.reboot_why == ["intel-microcode was installed after the last boot"] * required
 
 
-def test_missing_apt_policy_output_gives_partial(debian):
+def test_nothing_is_planned_if_the_release_of_the_updates_cannot_be_read(debian):
     (debian.state / "policy").unlink()
     done = debian.run("--dry-run")
-    assert (done.exit_code, len(names(done))) == (4, 5)
-    assert b"security updates may be missed" in done.stderr
+    assert (done.exit_code, len(names(done))) == (100, 0)
+    assert b"the release of the updates is unknown" in done.stderr
 
 
 def test_services_on_replaced_files_are_named_by_their_unit(debian):
