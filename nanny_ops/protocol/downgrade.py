@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Annotated, Literal
 
-from annotated_types import MaxLen, MinLen
+from annotated_types import MaxLen
 
 from nanny_ops.protocol.image_name import is_image, short
 from nanny_ops.protocol.text import clock
@@ -94,6 +94,8 @@ class RecentUpdate:
     #: The order that has installed them, and when, by its node's clock (UTC in ISO 8601).
     patch_id: Annotated[str, MaxLen(128)] = ""
     installed_at: Word = ""
+    #: The other recent updates, by source, without which apt cannot install this update; null if that is unknown.
+    needs: Annotated[list[Name], MaxLen(MAX_UPDATES)] | None = None
 
     @property
     def is_vendor_release(self) -> bool:
@@ -122,11 +124,15 @@ class Downgrade:
     """The updates that a patch order takes back. It names no version and no file: the node's record has those."""
 
     #: Names of sources or of their packages.
-    packages: Annotated[list[Name], MinLen(1), MaxLen(MAX_PACKAGES)]
+    packages: Annotated[list[Name], MaxLen(MAX_PACKAGES)]
     #: The patches that have installed them, so that a waiting order takes back no later update; empty means any.
     patch_ids: Annotated[list[Annotated[str, MaxLen(128)]], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
     #: Also take back a vendor's release. The job then demands a snapshot or backup that it has made itself.
     allow_vendor: bool = False
+    #: The downgraded updates to install again from saved packages or images; ``packages`` may then be empty.
+    restore: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
+    #: A step of a search is judged by the search's test, so it gets no health result and is never rolled back.
+    is_search_step: bool = False
 
     @property
     def images(self) -> list[str]:

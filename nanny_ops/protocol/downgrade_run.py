@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Annotated, ClassVar, Literal
 
-from annotated_types import MaxLen
+from annotated_types import Ge, Le, MaxLen
 
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.downgrade import RecentUpdate
@@ -13,6 +13,8 @@ from nanny_ops.protocol.text.plural import first_of
 
 #: ``unknown``: no check has shown either, as when no client has come since, or no check can see the fault.
 SymptomState = Literal["ended", "stays", "unknown"]
+#: The result of one test of a search. An ``unclear`` result decides nothing.
+TestResult = Literal["works", "fails", "unclear"]
 #: The CVEs of an update that a sentence names.
 NAMED_CVES = 10
 
@@ -26,7 +28,7 @@ class DowngradeRequest:
     #: Binary or source packages. ``name=version`` means only that version, so that a repeat spares a corrected one.
     #: That is the version to remove; the one to go back to is refused.
     packages: PackageNames = field(default_factory=list)
-    #: Try the named updates or else all, one at a time, and install each again whose downgrade does not help.
+    #: Find the faulty update by bisection, among the named updates or else among all recent updates.
     search: bool = False
     #: Also take back a vendor's release, after a new snapshot or backup.
     allow_vendor: bool = False
@@ -34,6 +36,36 @@ class DowngradeRequest:
     probes: Annotated[list[Probe], MaxLen(16)] = field(default_factory=list)
     #: Change a guest although an admin has excluded it.
     ignore_exclusion: bool = False
+    #: Test by hand or with a program of your own: the search waits for an answer after each step.
+    ask: bool = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class SearchQuestion:
+    """The request of a search to test the target in its present state."""
+
+    #: The number of the test, from 1; the answer repeats it.
+    step: int
+    text: str
+    #: Without an answer by this time, the search installs all updates again and ends.
+    expires_at: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class SearchAnswer:
+    """The result of the test that a search has asked for."""
+
+    step: Annotated[int, Ge(1), Le(10_000)]
+    result: TestResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class SearchStep:
+    """One finished test of a search."""
+
+    #: The source packages that were downgraded during the test.
+    downgraded: list[str]
+    result: TestResult
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -87,6 +119,11 @@ class DowngradePlan:
     way_back: str = ""
     #: The sentences of that offer, with the risk of each option and the suspects that a search leaves out.
     advice: str = ""
+    #: For a search: the most tests that it needs for one faulty update, and the services that it may restart.
+    steps: int = 0
+    restarts: list[str] = field(default_factory=list)
+    #: For a search: the recent updates that it leaves out, each with the reason.
+    left_out: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,3 +151,8 @@ class DowngradeRun:
     orders: list[str]
     created_at: str
     finished_at: str | None
+    #: For a search: its tests so far, and the source packages that it has confirmed as faulty.
+    steps: list[SearchStep] = field(default_factory=list)
+    faulty: list[str] = field(default_factory=list)
+    #: For a search with ``ask``: the test that it waits for; null while it changes the target.
+    question: SearchQuestion | None = None

@@ -125,6 +125,8 @@ class Regression:
     #: The first and the latest failure.
     since: Word = ""
     last_at: Word = ""
+    #: The latest success of a job or request; empty if none is known, and from agents before 0.9.0.
+    worked_at: Word = ""
     #: A sentence on what fails, and one on how it was before.
     text: Sentence = ""
     before: Sentence = ""

@@ -97,6 +97,8 @@ REGRESSION_CHECK = "regression-check"
 PINS = "pins"
 #: Removes pins without a patch; this is a kind of order.
 UNPIN = "unpin"
+#: Downgrades and reinstalls updates in one step of a search, both from saved packages.
+SEARCH_STEPS = "search-steps"
 
 #: Each feature with the fields of orders that need it.
 FEATURES: dict[str, str] = {
@@ -136,6 +138,7 @@ FEATURES: dict[str, str] = {
     REGRESSION_CHECK: "nothing; a patched target is observed for a week",
     PINS: "nothing; a harmful version is also kept from a guest's own apt",
     UNPIN: "the removal of pins without a patch",
+    SEARCH_STEPS: "nothing; a search needs no repository, and can include images",
     QUESTIONS: "nothing; changes are reported sooner",
     STRICT_POLICY: "nothing; its node can be limited to the scripts that came with it",
     JOIN: "nothing; the first checks for updates start at once",
