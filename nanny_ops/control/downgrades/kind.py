@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import course
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.downgrades.machine import Machine
-from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
+from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.parent import ParentKind, lock
 from nanny_ops.control.orders.store import order_store, wakeup_store
@@ -62,6 +62,7 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
     def to_response(self, order: StoredOrder) -> DowngradeRun:
         """Return a downgrade as the API shows it."""
         progress = order.result_as(Progress)
+        search = progress.search or SearchProgress()
         return DowngradeRun(
             id=order.id,
             name=order.spec.name,
@@ -76,6 +77,9 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
             orders=progress.orders,
             created_at=stamp(order.created_at),
             finished_at=stamp_optional(order.finished_at),
+            steps=search.steps,
+            faulty=search.faulty,
+            question=search.question,
         )
 
 

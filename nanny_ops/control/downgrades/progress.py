@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Literal
 
 from nanny_ops.protocol.downgrade import RecentUpdate
-from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
+from nanny_ops.protocol.downgrade_run import DowngradeRequest, SearchAnswer, SearchQuestion, SearchStep, SymptomState
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -21,6 +21,19 @@ class DowngradeSpec(DowngradeRequest):
     #: The options of its patches.
     options: PatchOptions
     warnings: list[str] = field(default_factory=list)
+
+
+@dataclass(kw_only=True)
+class SearchProgress:
+    """The state of a search."""
+
+    #: The finished tests.
+    steps: list[SearchStep] = field(default_factory=list)
+    #: The open question, or else its answer until that is added to ``steps``.
+    question: SearchQuestion | None = None
+    answer: SearchAnswer | None = None
+    #: The sources that are confirmed as faulty.
+    faulty: list[str] = field(default_factory=list)
 
 
 @dataclass(kw_only=True)
@@ -53,6 +66,8 @@ class Progress:
     #: Whether the trial has made the target worse.
     is_worse: bool = False
     is_cancelled: bool = False
+    #: None for a named downgrade, and for a search that was started before 0.9.0.
+    search: SearchProgress | None = None
 
     @property
     def downgraded(self) -> list[RecentUpdate]:
