@@ -18,6 +18,7 @@ from nanny_ops.control.patching import image
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.errors import Conflict
+from nanny_ops.protocol.agents.feature import SEARCH_STEPS
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -65,14 +66,36 @@ class Drafts:
     author: str
     now: datetime
 
+    @property
+    def has_steps(self) -> bool:
+        """Return whether the agent accepts the orders of :meth:`step`."""
+        return SEARCH_STEPS in self.machine.agent.features
+
+    def step(self, downgrade: Sequence[RecentUpdate], restore: Sequence[RecentUpdate]) -> StoredOrder:
+        """Return one step of a search, which downgrades some updates and installs downgraded updates again.
+
+        The node takes one snapshot or backup for the whole search. A step that only restores updates needs none, and
+        no permission to downgrade, so that a search can always end with all updates installed.
+        """
+        options = replace(self.spec.options, rollback="never", probes=[], bake_seconds=0)
+        if downgrade:
+            self._require_downgrades(downgrade)
+        else:
+            options = replace(options, protect="none")
+        order = self._draft(self._request("apply", options))
+        wanted = Downgrade(
+            packages=list(dict.fromkeys(one.source for one in downgrade)),
+            restore=list(dict.fromkeys(one.source for one in restore)),
+            patch_ids=sorted({one.patch_id for one in (*downgrade, *restore)}),
+            allow_vendor=self.spec.allow_vendor,
+            is_search_step=True,
+        )
+        return order.with_request(replace(order.request_as(PatchSpec), downgrade=wanted, restart_also=self._broken))
+
     def downgrade(self, updates: Sequence[RecentUpdate]) -> StoredOrder:
         """Return the patch that takes updates back."""
-        agent, options = self.machine.agent, self.spec.options
-        if refusal := patch_downgrade.refusal_by(agent):
-            raise Conflict(refusal)
-        policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
-        if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
-            raise Conflict(refusal)
+        options = self.spec.options
+        self._require_downgrades(updates)
         if self.spec.search:  # it undoes a harmful try by installing the update again, which discards no data
             options = replace(options, rollback="never")
         order = self._draft(self._request("apply", options))
@@ -98,6 +121,14 @@ class Drafts:
         """Return the dry run that looks for some symptoms."""
         order = self._draft(self._request("dry-run", PatchOptions(probes=self.spec.probes)))
         return order.with_request(symptoms.as_check(self.tx, self.machine, order.request_as(PatchSpec), wanted))
+
+    def _require_downgrades(self, updates: Sequence[RecentUpdate]) -> None:
+        agent = self.machine.agent
+        if refusal := patch_downgrade.refusal_by(agent):
+            raise Conflict(refusal)
+        policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
+        if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
+            raise Conflict(refusal)
 
     @property
     def _broken(self) -> list[str]:
