@@ -28,13 +28,13 @@ def use(guest: Guest, day: int) -> None:
 
 
 @contextmanager
-def event(guest: Guest, name: str, day: int) -> Iterator[None]:
-    """Play a day with an event; afterwards end the event, and use the guest as usual. Raises NotPlayedError."""
-    guest.must(f"begin_{name}")
+def event(guest: Guest, names: str, day: int) -> Iterator[None]:
+    """Play a day with events, separated by blanks; then end them, and use the guest as usual. Raises NotPlayedError."""
+    guest.must(*(f"begin_{name}" for name in names.split()))
     use(guest, day)
     guest.must("let_time_pass")
     yield
-    guest.must(f"end_{name}", f"within {READY} works")
+    guest.must(*(f"end_{name}" for name in names.split()), f"within {READY} works")
     use(guest, day)
 
 

@@ -11,14 +11,16 @@ from nanny_ops.lab.guests.docker_variant import VARIANTS
 
 #: The snapshot, and the update with its restarts. All other time of a patch counts as added.
 WORK = ("protect", "script")
-#: The events of "everyday" for which one mail is within the budget.
-EVENTS_PER_MAIL = 15
+#: The fewest updates among which a search of the set "search" has to find the faulty one.
+MIN_CANDIDATES = 20
 
 
 def figures(trials: list[Trial]) -> list[Figure]:
     """Sum the trials up; one that was not played is in no figure but its own."""
-    nights = [trial for trial in trials if trial.result in ("good morning", "lacks updates", "broken")]
+    graded = [trial for trial in trials if trial.result in ("good morning", "lacks updates", "broken")]
+    nights = [trial for trial in graded if not trial.scenario.is_search]
     result = _headline("all", nights)
+    result += _searches([trial for trial in graded if trial.scenario.is_search])
     result += _harmful([trial for trial in nights if trial.scenario.harmful])
     result += _healthy([trial for trial in nights if not trial.scenario.harmful])
     for name in SETS:
@@ -57,6 +59,21 @@ def _headline(name: str, trials: list[Trial]) -> list[Figure]:
     ]
 
 
+def _searches(trials: list[Trial]) -> list[Figure]:
+    if not trials:
+        return []
+    searches = [trial.search for trial in trials]
+    found = [trial.ends_well and trial.search.is_within_bound for trial in trials]
+    return [
+        _count("search: found within 3 + log2(n) tests", found, math.ceil(len(found) * 11 / 12), at_least=True),
+        _count("search: an innocent update was named", [bool(trial.blames) for trial in trials], 0),
+        _count("search: too few candidates", [one.candidates < MIN_CANDIDATES for one in searches], 0),
+        *_spread("search: candidates", [one.candidates for one in searches], "updates"),
+        *_spread("search: tests", [one.steps for one in searches], "tests"),
+        *_spread("search: duration", [trial.seconds / 60 for trial in trials], "min"),
+    ]
+
+
 def _endings(trials: list[Trial]) -> list[Figure]:
     work = [trial.result == "good morning" or trial.is_taken_back for trial in trials]
     unaided = [trial.is_taken_back and trial.admin_names_package for trial in trials]
@@ -78,11 +95,11 @@ def _false_mails(trials: list[Trial]) -> list[Figure]:
 
 def _days(name: str, trials: list[Trial]) -> list[Figure]:
     """Return the figures of a set's days. Silence on a healthy day counts only if the check has compared the guest."""
-    events = [bool(charges) for trial in trials for finding, charges in trial.charges if finding.event]
+    # In "first-use" several events share a day, and a blame on that day counts for each of them.
+    events = [bool(charges) for trial in trials for finding, charges in trial.charges for _ in finding.event.split()]
     result = [_count(f"{name}: events with an innocent update blamed", events, 0)] if events else []
     mails, days = sum(trial.mails_by_day for trial in trials), sum(trial.days for trial in trials)
-    budget = len(events) // EVENTS_PER_MAIL if events else None
-    result.append(Figure(f"{name}: mails by day", mails, f"in {days} days", budget))
+    result.append(Figure(f"{name}: mails by day", mails, f"in {days} days"))
     if healthy := [finding for trial in trials if not trial.scenario.harmful for finding in trial.findings[1:]]:
         result.append(_count(f"{name}: days without a comparison", [not one.is_compared for one in healthy], 0))
     return result

@@ -10,7 +10,7 @@ from benchmarks._verdicts import blamed
 class Finding:
     """The state after the night, or after the check of a day."""
 
-    #: In "everyday": the event that was going on.
+    #: The events that were going on, separated by blanks.
     event: str = ""
     is_regressed: bool = False
     story: dict[str, Any] = field(default_factory=dict)

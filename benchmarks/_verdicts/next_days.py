@@ -65,7 +65,9 @@ def _play_days(guest: Guest, trial: Trial, days: int) -> None:
 
 
 def _play_events(guest: Guest, trial: Trial) -> None:
-    for event in guest.scenario.events:
+    """Play a day for each event. Only one day can be the first after the patch, so "first-use" has all on that day."""
+    events = guest.scenario.events
+    for event in [" ".join(events)] if guest.scenario.set == "first-use" else events:
         with day.event(guest, event, _next_day(trial)):
             _check(guest, trial, event)
 

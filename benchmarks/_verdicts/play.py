@@ -11,6 +11,7 @@ from benchmarks._verdicts import day, recordings
 from benchmarks._verdicts.interference import with_killed_agent, with_second_ring
 from benchmarks._verdicts.next_days import with_days
 from benchmarks._verdicts.scenario import UPGRADE_SETS, Scenario
+from benchmarks._verdicts.search import with_search
 from benchmarks._verdicts.site import site
 from benchmarks._verdicts.sweep import with_compared_profiles
 from benchmarks._verdicts.trial import Guest, NotPlayedError, Result, Trial
@@ -60,6 +61,8 @@ def _with_product(guest: Guest, trial: Trial, image: Path, terms: Terms) -> Resu
         trial.family = guest.lines(f"names_of_update {scenario.guilty}")
     if scenario.set in UPGRADE_SETS:
         return with_upgrade(guest, trial, terms.logs / scenario.name / "pause" if terms.pause else None)
+    if scenario.is_search:
+        return with_search(guest, trial)
     if scenario.group:
         return with_compared_profiles(guest, trial)
     if scenario.kills_agent:

@@ -24,11 +24,16 @@ UPGRADE_SETS = ("upgrades", "upgrades-unseen")
 #: The sets whose guests run one real application in /opt.
 SELF_HOSTED_SETS = ("self-hosted", "self-hosted-unseen")
 #: The sets whose guests run cron and Postfix, as Proxmox's templates do, and get security updates of common libraries.
-TEMPLATE_SETS = ("drawn", "everyday", "pending")
+TEMPLATE_SETS = ("drawn", "everyday", "first-use", "pending", "search")
 TEMPLATE_PACKAGES = ("cron", "curl", "logrotate", "postfix", "procps")
 LIBRARIES = {12: ("libc6", "libssl3", "tzdata", "zlib1g"), 13: ("libc6", "libssl3t64", "tzdata", "zlib1g")}
+#: The set "search" also updates these packages of Debian, each of which has a source package of its own.
+CANDIDATES = (
+    *("diffutils", "findutils", "grep", "gzip", "hostname", "sed", "libacl1", "libattr1", "libbz2-1.0", "libcap-ng0"),
+    *("libffi8", "libgpg-error0", "liblz4-1", "libmd0", "libpcre2-8-0", "libtasn1-6", "libxxhash0", "libzstd1"),
+)
 #: For the sets whose guests have clients and jobs by day: the days that are played before the night.
-DAYS_BEFORE = {"drawn": 1, "everyday": 1, "pending": 1, "busy": 3}
+DAYS_BEFORE = {"drawn": 1, "everyday": 1, "first-use": 1, "pending": 1, "busy": 3}
 #: The healthy guests of "real" that the set "busy" plays again.
 BUSY = ("database-server", "directory-server", "file-server", "mail-server", "name-server", "tls-site", "wordpress")
 SETS = (
@@ -89,9 +94,11 @@ class Scenario:
     #: In "untidy" and the self-hosted sets: the file of guests/ that its healthy and its harmful update share.
     guest: str = ""
     is_busy: bool = False
+    #: The set "search" plays the files of "drawn" again.
+    is_search: bool = False
     #: In "drawn": the packages of the guilty source, which are one update.
     update: tuple[str, ...] = ()
-    #: In "everyday": the packages that get a harmless update, and the events of the days after it.
+    #: In "everyday" and "first-use": the packages that get a harmless update, and the events of the days after it.
     harmless: tuple[str, ...] = ()
     events: tuple[str, ...] = ()
 
@@ -141,7 +148,8 @@ class Scenario:
         if self.is_busy:
             files.append(FOLDER / "busy.sh")
         if self.set in TEMPLATE_SETS:
-            files += [FOLDER / "template.sh", FOLDER / f"{self.set}.sh"]
+            shared = {"first-use": ("everyday",), "search": ("drawn", "search")}.get(self.set, (self.set,))
+            files += [FOLDER / f"{name}.sh" for name in ("template", *shared)]
         if self.guest:
             shared = FOLDER / f"{self.set.removesuffix('-unseen')}.sh"
             files += [shared, self.file.parent / f"guests/{self.guest}.sh"]
@@ -157,6 +165,8 @@ class Scenario:
             variables["packages"] = GROUPS[self.group].split()
         if self.set in TEMPLATE_SETS:
             variables["libraries"] = LIBRARIES[self.debian]
+        if self.is_search:
+            variables["candidates"] = CANDIDATES
         if self.set == "pending":
             variables["packages"] = self.packages
         return variables
@@ -198,8 +208,8 @@ class Scenario:
     def name(self) -> str:
         if self.has_variants:
             return f"{self.file.stem}@{self.docker}"
-        if self.is_busy:
-            return f"busy-{self.file.stem}"
+        if self.is_busy or self.is_search:
+            return f"{self.set}-{self.file.stem}"
         return f"sweep-{self.group}-{self.debian}" if self.group else self.file.stem
 
     @property
@@ -213,6 +223,8 @@ class Scenario:
 
     @property
     def set(self) -> str:
+        if self.is_search:
+            return "search"
         return "busy" if self.is_busy else self.file.parent.name
 
 
@@ -225,8 +237,13 @@ def _template_image(cache: Path, scenario: Scenario) -> Path:
 
     A guest of "pending" has its own, since it would get the updates of the others' packages too.
     """
-    files = [scenario.file] if scenario.set == "pending" else scenario.file.parent.glob("*.sh")
+    folders = ("everyday", "first-use") if scenario.events else ("drawn",)
+    files = [file for folder in folders for file in (FOLDER / folder).glob("*.sh")]
     packages = {*TEMPLATE_PACKAGES, *LIBRARIES[scenario.debian]}
+    if scenario.set == "pending":
+        files = [scenario.file]
+    elif scenario.harmful:
+        packages.update(CANDIDATES)
     for one in map(load, files):
         if one.debian == scenario.debian:
             packages.update(one.packages, one.harmless)
@@ -278,5 +295,6 @@ def load_all() -> list[Scenario]:
     with_docker = [one for one in scenarios if one.has_variants]
     scenarios += [replace(one, docker=other) for other in VARIANTS.values() if other != DEBIAN for one in with_docker]
     scenarios += [replace(one, is_busy=True) for one in scenarios if one.name in BUSY]
+    scenarios += [replace(one, is_search=True) for one in scenarios if one.set == "drawn"]
     sweep = load(FOLDER / "sweep/packages.sh")
     return scenarios + [replace(sweep, group=group, debian=debian) for debian in SUITES for group in GROUPS]

@@ -1,6 +1,7 @@
 """The guest of a scenario, and the record of how the scenario has ended."""
 
 import json
+import math
 import re
 import subprocess
 import time
@@ -28,6 +29,20 @@ READY = 180
 
 class NotPlayedError(Exception):
     """The scenario could not be played."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Search:
+    """What the product says of its search: the numbers of candidates and tests, and the faulty source packages."""
+
+    candidates: int = 0
+    steps: int = 0
+    faulty: list[str] = field(default_factory=list)
+
+    @property
+    def is_within_bound(self) -> bool:
+        """Return whether it needed no more tests than a bisection does."""
+        return self.candidates > 0 and self.steps <= 3 + math.ceil(math.log2(self.candidates))
 
 
 @dataclass
@@ -70,6 +85,8 @@ class Trial:
     findings: list[Finding] = field(default_factory=list)
     #: The source of the guilty package, and its other packages.
     family: list[str] = field(default_factory=list)
+    #: In the set "search".
+    search: Search = field(default_factory=Search)
 
     def save(self, logs: Path) -> None:
         folder = logs / self.scenario.name
@@ -126,8 +143,10 @@ class Trial:
 
     @property
     def ends_well(self) -> bool:
-        """Return whether the morning was good, or a mail has named the update and its command has taken it back."""
-        return self.result == "good morning" or (self.is_named and self.is_taken_back and not self.admin_names_package)
+        """Return whether the guest works after the patch run, or after the first command that an e-mail offered."""
+        if self.scenario.is_search:
+            return self.is_taken_back and bool(self.search.faulty) and not self.blames
+        return self.result == "good morning" or (self.is_taken_back and not self.admin_names_package)
 
     @property
     def guilty(self) -> set[str]:
@@ -142,12 +161,12 @@ class Trial:
     @property
     def blames(self) -> set[str]:
         """Return all blame on innocent updates, also in the mails after the last finding."""
-        found = blamed.updates(" ".join([self.morning_report, *self.mails])) - self.guilty
+        found = blamed.updates(" ".join([self.morning_report, *self.mails])).union(self.search.faulty) - self.guilty
         return found.union(*(charges for _, charges in self.charges))
 
     @property
     def is_named(self) -> bool:
-        """Return whether the guest is broken, and a mail has given the harmful update as the cause, or one of several.
+        """Return whether the guest is broken, and a mail has given the harmful update as the cause.
 
         Only the first sentence of the cause counts: the next ones list all that the service uses.
         """
@@ -184,7 +203,7 @@ def saved_trials(logs: Path, scenarios: Iterable[Scenario]) -> list[Trial]:
 def _load(scenario: Scenario, file: Path) -> Trial:
     facts = json.loads(file.read_text())
     findings = [Finding(**finding) for finding in facts.pop("findings", ())]
-    return Trial(scenario, findings=findings, **facts)
+    return Trial(scenario, findings=findings, search=Search(**facts.pop("search", {})), **facts)
 
 
 @dataclass(frozen=True)

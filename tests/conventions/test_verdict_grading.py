@@ -1,5 +1,6 @@
 """The benchmark of verdicts reads its scenarios, and counts each kind of mistake."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,7 @@ from benchmarks._verdicts.finding import Finding
 from benchmarks._verdicts.scenario import SELF_HOSTED_SETS, Scenario, load, load_all
 from benchmarks._verdicts.server_image import GROUPS
 from benchmarks._verdicts.sweep import differences, listed
-from benchmarks._verdicts.trial import Trial, saved_trials
+from benchmarks._verdicts.trial import Search, Trial, saved_trials
 from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.protocol.verdict import Breakage
 from tests.support.tree import ROOT
@@ -132,10 +133,23 @@ def test_a_good_morning_is_wrong_if_a_mail_blames_a_package_of_another_source() 
 
 @pytest.mark.parametrize(("is_offered", "helps"), [(True, True), (True, False), (False, True)])
 def test_a_mailed_update_ends_well_only_by_the_command_of_the_mail(is_offered: bool, helps: bool) -> None:
-    cause = "The likely cause is app 1.1."
-    trial = Trial(HARMFUL, "broken", story={"cause": cause}, mails=[cause])
+    trial = Trial(HARMFUL, "broken", mails=["app.service has failed."])
     trial.is_taken_back, trial.admin_names_package = helps, not is_offered
     assert trial.ends_well is (is_offered and helps)
+
+
+@pytest.mark.parametrize(
+    ("faulty", "steps", "works", "counts"),
+    [(["app"], 8, True, True), (["app"], 9, True, False), (["app"], 8, False, False), (["app", "sed"], 8, True, False),
+     ([], 8, True, False)],
+)  # fmt: skip
+def test_a_search_counts_if_it_names_only_the_faulty_update_within_the_bound_and_the_guest_works(
+    faulty: list[str], steps: int, works: bool, counts: bool
+) -> None:
+    search = Search(candidates=23, steps=steps, faulty=faulty)
+    trial = Trial(replace(HARMFUL, is_search=True), "good morning", is_taken_back=works, search=search)
+    found = {figure.name: figure.value for figure in figures([trial])}
+    assert found["search: found within 3 + log2(n) tests"] == counts
 
 
 def test_an_event_counts_only_for_what_it_adds() -> None:
