@@ -40,7 +40,7 @@ def known(tx: Tx, machine: Machine) -> dict[str, str]:
         found[DAMAGE] = told.gist() if told else ""
     current = regressions.open_at(tx, machine.place)
     found |= {one.symptom.key: one.symptom.text for one in current if one.is_regression}
-    return found or {one.symptom.key: one.symptom.text for one in current if not one.is_note}
+    return found or {one.symptom.key: one.symptom.text for one in current}
 
 
 def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:

@@ -115,8 +115,8 @@ def _need_of_guest(tx: Tx, row: Snapshot) -> str:
     history = failure_history.at(tx, (row.scope, row.target))
     if (found := condition.of(history)).needs_attention:
         return f"The guest may need them as its way back ({found.words})."
-    if any(one.symptom.is_open and not (one.is_accepted or one.is_note) for one in history.regressions):
-        return "The guest may need them as its way back (a regression is suspected)."
+    if any(one.symptom.is_open and not one.is_accepted for one in history.regressions):
+        return "The guest may need them as its way back (something has failed since the patch)."
     if history.is_half_installed:
         return "The guest may need them as its way back (a package is half installed)."
     is_settled = row.state == "rolled_back" or row.expires_at is not None or history.restored_at > row.created_at

@@ -20,6 +20,7 @@ from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
 from nanny_ops.diagnosis import foreign_words
+from nanny_ops.diagnosis.blame import judge
 from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
@@ -81,7 +82,7 @@ def is_plain_name(name: str) -> bool:
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
     """Return the offer for an open regression."""
-    blame = known.blame
+    blame = judge(known.symptom)
     own = Offer() if blame.is_foreign else _for_own_updates(tx, place, named, known)
     if blame.first_foreign is None:
         return own
@@ -92,8 +93,8 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
 
 
 def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    likely = [one.name for one in known.blame.likely if one.is_installed]
-    suspects = [one.name for one in known.blame.suspects if one.is_installed and not one.foreign]
+    likely = [one.name for one in judge(known.symptom).likely if one.is_installed]
+    suspects = [one.name for one in judge(known.symptom).suspects if one.is_installed and not one.foreign]
     return of(tx, place, named, likely, known.since, suspects)
 
 
@@ -106,7 +107,7 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
 def ended(own: FailureHistory) -> str:
     """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
     downgraded = set(own.downgraded).intersection(own.undone)
-    over = [one for one in own.regressions if not (one.symptom.is_open or one.is_note)]
+    over = [one for one in own.regressions if not (one.symptom.is_open or (not one.is_regression))]
     over = [one for one in over if one.symptom.signal != ERROR_LINE]  # its node closes that like a crash
     if signals := {one.symptom.signal for one in over if downgraded.intersection(one.suspects)}:
         return (

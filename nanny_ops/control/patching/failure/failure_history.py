@@ -25,7 +25,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
-from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.control.patching.failure.known_regression import KnownRegression, distinct
 from nanny_ops.control.patching.failure.search import reading
 from nanny_ops.control.patching.failure.search import stored as stored_search
 from nanny_ops.control.patching.failure.search.pool import Source
@@ -134,20 +134,24 @@ class FailureHistory:
         return replace(self, regressions=other.regressions, unread=other.unread, delayed=other.delayed)
 
     @property
+    def failures(self) -> list[KnownRegression]:
+        """Return one symptom for each current failure, the most serious first."""
+        return distinct(one for one in self.regressions if one.is_current)
+
+    @property
     def regression(self) -> KnownRegression | None:
-        """Return the first regression that needs attention."""
-        return next((one for one in self.regressions if one.needs_attention and one.is_regression), None)
+        """Return the first current failure that has a cause."""
+        return next((one for one in self.failures if one.is_regression), None)
 
     @property
     def first_symptom(self) -> KnownRegression | None:
-        """Return that regression, or else the first suspicion."""
-        return self.regression or next((one for one in self.regressions if one.needs_attention), None)
+        """Return the most serious current failure, with or without a cause."""
+        return next(iter(self.failures), None)
 
     @property
     def unannounced(self) -> list[KnownRegression]:
-        """Return the regressions and suspicions that are news; after a repair, only those that have outlasted it."""
-        found = [one for one in self.regressions if one.announced_at is None and one.needs_attention]
-        return [one for one in found if one.last_seen_at >= self.restored_at]
+        """Return one symptom for each failure that is news; after a repair, only those that have outlasted it."""
+        return distinct(one for one in self.regressions if one.is_news and one.last_seen_at >= self.restored_at)
 
     def regressions_by(self, version: Version) -> list[KnownRegression]:
         """Return its regressions for which the other targets leave a version."""
@@ -467,8 +471,7 @@ def accept_loss(tx: Tx, place: Place, now: datetime) -> None:
         audit.note(tx, "patch.accept_loss", symptom.patch_id, now, status.team_id, name=own.name, loss=symptom.text)
     if status is not None and own.regressions:
         kept = [
-            replace(one, is_accepted=True) if one.needs_attention or one.is_of_damage else one
-            for one in own.regressions
+            replace(one, is_accepted=True) if one.is_current or one.is_of_damage else one for one in own.regressions
         ]
         own = replace(own, regressions=kept)
         put(tx, status, own)

@@ -1,4 +1,4 @@
-"""A symptom as the control plane follows it from check to check. ``diagnosis.blame`` judges it."""
+"""A symptom as the control plane follows it from check to check. Only a symptom with a cause is a regression."""
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
@@ -6,16 +6,17 @@ from datetime import datetime
 from typing import Self
 
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.diagnosis.blame import Blame, judge
+from nanny_ops.diagnosis import failure_cause
+from nanny_ops.diagnosis.failure_cause import Cause
 from nanny_ops.protocol.regression import FAILS, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import parse_reported
 
-ERROR_LINE = "error_line"
+ERROR_LINE, CRASH, SERVICE = "error_line", "process", "service"
 
 
 @dataclass(frozen=True, kw_only=True)
 class KnownRegression:
-    """One that has ended is kept for a while, so that a symptom which comes and goes is announced once."""
+    """A symptom that has ended is kept for a while, so that an intermittent failure is announced once."""
 
     #: As the node has last reported it.
     symptom: Regression
@@ -24,11 +25,13 @@ class KnownRegression:
     last_seen_at: datetime
     #: Whether the node that has the target now does not know it, as after a migration.
     is_out_of_sight: bool = False
-    #: Its likely suspects that are known to be no security fixes, and those that a user has released.
+    #: The packages whose downgrade has ended the symptom.
+    confirmed: list[SuspectedUpdate] = field(default_factory=list)
+    #: The versions of its cause that are known to be no security fixes, and those that a user has released.
     ordinary: list[Version] = field(default_factory=list)
     released: list[Version] = field(default_factory=list)
     is_accepted: bool = False
-    #: When it was announced, or another symptom of its cause.
+    #: When it was announced, or another symptom of the same failure.
     announced_at: datetime | None = None
     #: The time of the last downgrade after which it has failed again; an announcement before that does not count.
     downgraded_at: datetime | None = None
@@ -41,19 +44,22 @@ class KnownRegression:
     is_of_damage: bool = False
 
     @property
-    def blame(self) -> Blame:
-        """Return whether the patch is to blame, and which update."""
-        return judge(self.symptom)
+    def cause(self) -> Cause | None:
+        """Return the confirmed update, or else the update with direct evidence that no downgrade has refuted."""
+        if self.confirmed:
+            return Cause(self.confirmed, "confirmed")
+        found = failure_cause.direct(self.symptom)
+        return None if found is None or all(one.is_cleared for one in found.updates) else found
 
     @property
     def is_regression(self) -> bool:
-        """Return whether the patch is to blame for it."""
-        return self.blame.level == "regression"
+        """Return whether an update is known to be the cause."""
+        return self.cause is not None
 
     @property
-    def is_note(self) -> bool:
-        """Return whether nothing speaks against an update."""
-        return self.blame.level == "note"
+    def is_urgent(self) -> bool:
+        """Return whether a service is down, or a probe or a script of the admin fails."""
+        return failure_cause.is_outage(self.symptom) or failure_cause.is_admins_check(self.symptom)
 
     @property
     def is_current(self) -> bool:
@@ -62,10 +68,13 @@ class KnownRegression:
 
     @property
     def needs_attention(self) -> bool:
-        """Return whether it has a story. A suspicion has one only while it fails with a suspect installed."""
-        if not self.is_current:
-            return False
-        return self.is_regression or (self.symptom.state == FAILS and bool(self.suspects))
+        """Return whether it is a current regression, outage or failure of an admin's check."""
+        return self.is_current and (self.is_urgent or self.is_regression)
+
+    @property
+    def is_news(self) -> bool:
+        """Return whether it is current, and no message has reported it."""
+        return self.is_current and self.announced_at is None and (self.symptom.state == FAILS or self.is_regression)
 
     @property
     def since(self) -> datetime:
@@ -73,38 +82,52 @@ class KnownRegression:
         return min(parse_reported(self.symptom.since) or self.found_at, self.found_at)
 
     @property
+    def order(self) -> tuple[bool | float, ...]:
+        """Return a sort key: the most serious symptom first, and of equally serious symptoms the newest."""
+        signal = self.symptom.signal
+        seriousness = (self.is_current, self.is_regression, self.is_urgent, signal != ERROR_LINE)
+        return *(not one for one in seriousness), -self.found_at.timestamp(), signal != SERVICE
+
+    @property
     def suspects(self) -> list[Version]:
-        """Return all updates that may have caused it, the likeliest first."""
-        return versions_of(self.blame.suspects)
+        """Return the updates that its service uses. A search may try these first; they are no cause."""
+        return versions_of(self.symptom.suspects)
 
     @property
     def likely(self) -> list[Version]:
-        """Return the packages of the one update that evidence sets apart."""
-        return versions_of(self.blame.likely)
+        """Return the packages of its cause; empty without a cause."""
+        return versions_of(cause.updates) if (cause := self.cause) else []
 
     @property
     def held(self) -> list[Version]:
-        """Return the versions that the other targets leave for it."""
-        if self.is_of_damage:
+        """Return the versions that the other targets skip because of it."""
+        if self.is_of_damage or (cause := self.cause) is None:
             return []
-        return [version for version in versions_of(self.blame.held) if version[1] and version not in self.released]
+        updates = cause.updates
+        if not self.confirmed and not self.symptom.is_open:  # an end with the update installed ends the hold
+            updates = [one for one in updates if not (one.is_installed or one.is_superseded)]
+        return [version for version in versions_of(updates) if version[1] and version not in self.released]
 
     @property
     def held_once(self) -> list[Version]:
-        """Return the held versions that, without proof, each other target leaves for one run only."""
-        lasting = set(self.ordinary).intersection(self.likely)
-        return [version for version in self.held if version not in lasting]
+        """Return the unconfirmed held versions that may be security fixes; each other target skips them once."""
+        return [] if self.confirmed else [version for version in self.held if version not in self.ordinary]
 
     def is_covered_by(self, other: "KnownRegression") -> bool:
-        """Return whether a message on another symptom says as much about the cause as one on this symptom would."""
-        if other.is_note or (self.is_regression and not other.is_regression):
+        """Return whether a message on another symptom reports the same failure, and is at least as serious.
+
+        The symptoms of one service are one failure if one check has found them, or while the service is down.
+        """
+        if self.is_regression:
+            return not set(self.likely).isdisjoint(other.likely)
+        own, its = self.symptom, other.symptom
+        if own.signal == ERROR_LINE and own.quote and own.quote == its.quote:
+            return True
+        if (own.service or own.key) != (its.service or its.key):
             return False
-        told = judge(replace(other.symptom, state=FAILS))  # also if that has ended since
-        if self.likely:
-            return not set(self.likely).isdisjoint(versions_of(told.likely))
-        if self.suspects:
-            return not set(self.suspects).isdisjoint(versions_of(told.likely or told.suspects[:1]))
-        return (self.symptom.service or self.symptom.key) == (other.symptom.service or other.symptom.key)
+        if self.found_at == other.found_at:
+            return other.is_regression or other.is_urgent or not self.is_urgent
+        return its.signal == SERVICE and its.is_open and not failure_cause.is_admins_check(own)
 
     def releasing(self, versions: Collection[Version]) -> Self:
         """Return it without a hold of these versions."""
@@ -112,14 +135,23 @@ class KnownRegression:
 
 
 def sharing_announcements(found: Sequence[KnownRegression]) -> list[KnownRegression]:
-    """Return the regressions of a target, of which a further symptom of an announced cause counts as announced."""
+    """Return the symptoms of a target, of which a further symptom of an announced failure counts as announced."""
     announced = [one for one in found if one.announced_at]
     shared = []
     for one in found:
         current = [other for other in announced if one.downgraded_at in (None, other.downgraded_at)]
-        times = (other.announced_at for other in current if one.needs_attention and one.is_covered_by(other))
+        times = (other.announced_at for other in current if one.is_current and one.is_covered_by(other))
         shared.append(replace(one, announced_at=one.announced_at or next(times, None)))
     return shared
+
+
+def distinct(found: Iterable[KnownRegression]) -> list[KnownRegression]:
+    """Return the most serious symptom of each failure of one target, the most serious failure first."""
+    failures: list[KnownRegression] = []
+    for one in sorted(found, key=lambda one: one.order):
+        if not any(map(one.is_covered_by, failures)):
+            failures.append(one)
+    return failures
 
 
 def versions_of(updates: Iterable[SuspectedUpdate]) -> list[Version]:

@@ -7,6 +7,7 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.diagnosis import blame_words
+from nanny_ops.diagnosis.blame import judge
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.regression import FAILS, OF_THE_WEB, UNUSED, LaterChange, Regression
 from nanny_ops.protocol.text.clock import parse_reported
@@ -25,11 +26,11 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     start = "It passed the health check after its patch, but now has"
     if own.damage:
         start = "It also has"
-    elif first.blame.is_foreign:
+    elif judge(first.symptom).is_foreign:
         start = "It was patched without the health check of nanny-ops, and has"
     summary = f"{start} {fault}, first seen {first.since:{_TIME}}."
     return Story(
-        order_id="" if first.blame.is_foreign else symptom.patch_id,
+        order_id="" if judge(first.symptom).is_foreign else symptom.patch_id,
         summary=summary,
         symptom=_what(first),
         log_line=symptom.quote,
@@ -57,7 +58,7 @@ def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
 
 def first_note(own: FailureHistory) -> str:
     """Return a line on the first symptom for which no update is blamed; empty without one."""
-    found = [one for one in _worth_telling(own) if one.is_note]
+    found = [one for one in _worth_telling(own) if (not one.is_regression)]
     return blame_words.line(found[0].symptom) if found else ""
 
 
@@ -89,10 +90,10 @@ def _what(known: KnownRegression) -> str:
 
 def _in_brief(known: KnownRegression, told: KnownRegression | None) -> str:
     """Return one line, without what it shares with the regression that is ``told`` in full."""
-    label = "Not put down to an update" if known.is_note else "Also"
+    label = "Not put down to an update" if (not known.is_regression) else "Also"
     parts = [f"{label}, since {known.since:{_TIME}}: {_what(known)}"]
     if told is None or not known.suspects or (known.likely or known.suspects) != (told.likely or told.suspects):
-        parts.append(blame_words.cause(known.blame))
+        parts.append(blame_words.cause(judge(known.symptom)))
     if known.symptom.quote and (told is None or known.symptom.quote != told.symptom.quote):
         parts.append(f"Its log: {known.symptom.quote}")
     return " ".join(parts)
@@ -100,7 +101,7 @@ def _in_brief(known: KnownRegression, told: KnownRegression | None) -> str:
 
 def _cause(known: KnownRegression) -> Iterator[str]:
     symptom = known.symptom
-    yield blame_words.cause(known.blame)
+    yield blame_words.cause(judge(known.symptom))
     if symptom.later_changes:
         yield f"Changed after the patch, and not by nanny-ops: {_changes(symptom.later_changes)}."
 
@@ -123,7 +124,7 @@ def _outlook(own: FailureHistory, known: KnownRegression) -> Iterator[str]:
         yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
         versions = held_versions.describe(known.held_once)
-        proof = "" if known.blame.is_foreign else ", unless a downgrade proves it faulty"
+        proof = "" if judge(known.symptom).is_foreign else ", unless a downgrade proves it faulty"
         yield f"Other guests and hosts skip {versions} for one run only{proof}."
     if not known.is_regression:
         yield "This symptom holds no update back."

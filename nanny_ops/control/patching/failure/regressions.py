@@ -1,8 +1,9 @@
 """The regressions in the failure history of a target. Only a regression check opens or ends one, and never a patch."""
 
+import re
 from collections.abc import Collection, Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
@@ -10,12 +11,19 @@ from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import downgrade_effect, downgrade_offer, failure_history, recent_updates
+from nanny_ops.control.patching.failure import (
+    confirmation,
+    downgrade_effect,
+    downgrade_offer,
+    failure_history,
+    recent_updates,
+)
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.logic.waiting_updates import waiting_for
 from nanny_ops.protocol.patch_report import RemainingPackage
 from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, OBSERVATION_PERIOD, Regression, RegressionCheck
@@ -23,6 +31,8 @@ from nanny_ops.protocol.text.clock import parse_reported
 
 #: Sentences on unread parts that are kept.
 MAX_UNREAD = 4
+#: An outage that has ended and returns is reported again if its last message is older than this.
+REPEAT_AFTER = timedelta(days=1)
 NO_RECORD = "Its node has no record of its state before the patch."
 
 
@@ -32,21 +42,26 @@ def open_at(tx: Tx, place: Place) -> list[KnownRegression]:
 
 
 def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) -> None:
-    """Store the result of a regression check. One that has compared nothing ends nothing."""
+    """Store the result of a regression check. One that has compared nothing ends nothing.
+
+    A check during a search sees a trial state, so only the search reads its result.
+    """
+    if _is_searched(tx, order):
+        return
     own = failure_history.of_target(tx, order)
     known = {one.symptom.key: one for one in own.regressions}
     found = []
     for symptom in {one.key: one for one in check.regressions}.values():
         earlier = known.pop(symptom.key, None)
         if earlier is not None or symptom.is_open:
-            new = _after_downgrade(tx, order, _followed(tx, order, earlier, symptom, now))
+            new = _after_downgrade(tx, order, _followed(tx, order, own, earlier, symptom, now))
             new = replace(new, run_id=_run_of(tx, order, symptom) or new.run_id, is_of_damage=_is_of_damage(own, new))
             found.append(replace(new, ordinary=_ordinary(tx, order, new)))
     if check.patch_ids or not check.unread:
-        found += [replace(one, is_out_of_sight=True) for one in known.values() if not one.is_note]
+        found += [replace(one, is_out_of_sight=True) for one in known.values() if one.is_regression or one.announced_at]
     else:
         found += known.values()
-    found.sort(key=lambda one: (not one.needs_attention, not one.is_regression, not one.likely, one.found_at))
+    found.sort(key=lambda one: (not (one.symptom.is_open or one.held), *one.order))
     unread = check.unread[:MAX_UNREAD]
     if not (check.patch_ids or check.regressions or unread):
         unread = [NO_RECORD]
@@ -60,7 +75,7 @@ def record_unread(tx: Tx, place: Place, reason: str) -> None:
 
 
 def end_observation(tx: Tx, place: Place) -> None:
-    """Drop the notes and suspicions of a period that is over; a target that stays stopped has no result that would."""
+    """Drop the symptoms without a cause after the period; a target that stays stopped has no result that would."""
     status = patch_status_store.find(tx, *place)
     if status is not None and (own := failure_history.of(status)).has_observations:
         firm = [one for one in own.regressions if one.is_regression]
@@ -89,6 +104,7 @@ def forget_outdated(tx: Tx, order: StoredOrder, now: datetime, *, is_observed: b
     if not own.has_observations:
         return
     pending = {(row.name, row.candidate) for row in package_store.pending_of(tx, order.agent_id, order.target)}
+    pending.update(version for version in own.undone if is_image(version[0]))
 
     def stays(one: KnownRegression) -> bool:
         if not one.is_regression and not (is_observed and (one.symptom.is_open or one.announced_at)):
@@ -104,8 +120,15 @@ def forget_outdated(tx: Tx, order: StoredOrder, now: datetime, *, is_observed: b
     _put(tx, order, own, new)
 
 
+def _is_searched(tx: Tx, check: StoredOrder) -> bool:
+    """Return whether a search was running on the target of a check at any time since the check was placed."""
+    search_id = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).search_id
+    search = order_store.find(tx, search_id) if search_id else None
+    return search is not None and (search.finished_at is None or search.finished_at > check.created_at)
+
+
 def _followed(
-    tx: Tx, check: StoredOrder, earlier: KnownRegression | None, symptom: Regression, now: datetime
+    tx: Tx, check: StoredOrder, own: FailureHistory, earlier: KnownRegression | None, symptom: Regression, now: datetime
 ) -> KnownRegression:
     new = KnownRegression(
         symptom=symptom, found_at=now, last_seen_at=now, is_from_schedule=check.created_by == order_store.UNLISTED
@@ -113,22 +136,42 @@ def _followed(
     if earlier is None:
         return new
     if not symptom.is_open:
-        return replace(earlier, symptom=symptom)
-    # A search replaces one suspect after the other, and tells its own result.
-    if (new.is_regression and not earlier.is_regression) or (
-        _has_returned(earlier, new) and not _is_of_downgrade(tx, check)
-    ):
+        ended = replace(earlier, symptom=symptom)
+        if not earlier.symptom.is_open:
+            return ended
+        done = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).downgraded
+        return replace(ended, confirmed=confirmation.at_end(own, ended, done) or earlier.confirmed)
+    if earlier.confirmed and not earlier.symptom.is_open:
+        if not downgrade_offer.has_failed_since(symptom, earlier.last_seen_at):
+            return earlier  # the node has not yet seen the end that the search's test has shown
+        # The confirmation still holds if the same version was installed again.
+        versions = versions_of(earlier.confirmed)
+        again = [one for one in symptom.suspects if one.is_installed and (one.name, one.version) in versions]
+        return replace(new, confirmed=again)
+    if _is_new_failure(earlier, new):
         return replace(new, announced_for=earlier.announced_for)
     return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
 
 
-def _has_returned(earlier: KnownRegression, new: KnownRegression) -> bool:
-    """Return whether a reinstalled version, a newer one or another update has brought a symptom back."""
-    if new.symptom.state != FAILS or not new.suspects:
+def _is_new_failure(earlier: KnownRegression, new: KnownRegression) -> bool:
+    """Return whether an open symptom is more than the message on its earlier state has reported."""
+    old, symptom = earlier.symptom, new.symptom
+    if new.is_regression and set(new.likely).isdisjoint(earlier.likely):
+        return True
+    if symptom.state != FAILS:
         return False
-    if earlier.symptom.state == FAILS:
-        return set(new.likely or new.suspects).isdisjoint(versions_of(earlier.symptom.suspects))
-    return not new.is_covered_by(earlier)
+    if new.is_urgent and not (earlier.is_urgent or earlier.is_regression):
+        return True
+    has_other_error = bool(symptom.quote) and _words(symptom.quote) != _words(old.quote)
+    if old.is_open:
+        return has_other_error and symptom.since > old.since
+    is_old_news = (earlier.announced_at or earlier.found_at) < new.found_at - REPEAT_AFTER
+    return has_other_error or symptom.patch_id != old.patch_id or (new.is_urgent and is_old_news)
+
+
+def _words(line: str) -> str:
+    """Return a log line without its times, ids and counts."""
+    return re.sub(r"\S*\d\S*", "", line)
 
 
 def _is_of_damage(own: FailureHistory, known: KnownRegression) -> bool:
@@ -137,7 +180,7 @@ def _is_of_damage(own: FailureHistory, known: KnownRegression) -> bool:
     if own.damage is not None:
         if known.announced_at:
             return False
-        has_same_suspect = not {*own.search.blamed, *own.search.guessed}.isdisjoint(known.likely or known.suspects)
+        has_same_suspect = not {*own.search.blamed, *own.search.guessed}.isdisjoint(known.likely)
         return has_same_suspect or symptom.subject in own.damage.lost or not known.is_regression
     last_at = parse_reported(symptom.last_at) or known.last_seen_at
     if known.is_of_damage:
@@ -182,8 +225,8 @@ def _needed_by_fixes(held: Collection[Version], remaining: Sequence[RemainingPac
 
 
 def _ordinary(tx: Tx, check: StoredOrder, known: KnownRegression) -> list[Version]:
-    """Return the likely suspects that their patches have rated as no security fixes; an unrated one may be a fix."""
-    if not known.held:
+    """Return the versions of a cause that their patches have rated as no security fixes; an unrated one may be a fix."""
+    if not known.held or known.confirmed:
         return []
     ids = {one.patch_id or known.symptom.patch_id for one in known.symptom.suspects}
     found = set(known.ordinary)

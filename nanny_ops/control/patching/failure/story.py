@@ -182,7 +182,7 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
                 condition=condition.of(own),
                 story=replace(_with_offer(regression_story.of(own, first, named), offer), held=held),
                 offer=offer,
-                failed_at=max(one.found_at for one in own.regressions if one.needs_attention),
+                failed_at=max(one.found_at for one in own.regressions if one.is_current),
                 has_suspicion=not first.is_regression,
                 has_likely_update=bool(first.likely),
             )

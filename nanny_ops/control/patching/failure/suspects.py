@@ -6,7 +6,7 @@ add up, since each covers a whole patch, and most patches share a library. A new
 That depends on no schedule, and goes on after the guest on which a suspect was found is destroyed.
 A version that dpkg has refused without harm is not accused, and the others leave it only when that is widespread.
 
-The suspects of a regression are left even if some target runs them well, since that may not use what fails.
+The cause of a regression is left even if some target runs it well, since that may not use what fails.
 
 Without proof, another target leaves a security fix or a guess for one run only. Proof is a rollback, a try or a
 downgrade that has ended the symptom.
@@ -72,8 +72,7 @@ class Suspects:
             for version in held.difference(history.suspects):
                 self.versions.setdefault(version, []).append(history)
             self.regressed |= held - self._shared
-            ended = {version for one in history.regressions if not one.symptom.is_open for version in one.held}
-            proven |= ended.intersection(history.undone)
+            proven.update(version for one in history.regressions if one.confirmed for version in one.held)
         self._shared |= self.regressed
         #: The suspects that keep no security fix from another target for more than one run.
         self.unproven = self._shared - proven

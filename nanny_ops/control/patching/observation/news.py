@@ -20,7 +20,6 @@ from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression, sharing_announcements
 from nanny_ops.control.patching.observation.period import Period
 from nanny_ops.control.patching.store import observation_store
-from nanny_ops.diagnosis.blame import Level
 from nanny_ops.protocol.condition import Story
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.text.clock import EPOCH
@@ -44,7 +43,7 @@ class Detail:
     packages: list[str]
     story: Story
     #: After a ``suspicion`` its targets still count as working, and nothing is held.
-    level: Level = "regression"
+    level: str = "regression"
 
 
 def find_due(tx: Tx, now: datetime) -> list[str]:
@@ -110,7 +109,7 @@ def _awaits_checks(tx: Tx, team_id: str, first: KnownRegression, now: datetime) 
 
 def _joins(one: KnownRegression, first: KnownRegression) -> bool:
     """Return whether a symptom belongs into the event on that of another target."""
-    if one.blame.level != first.blame.level or _is_error_line(one) != _is_error_line(first):
+    if one.is_regression != first.is_regression or _is_error_line(one) != _is_error_line(first):
         return False
     if _is_error_line(one):
         return one.run_id == first.run_id
@@ -132,7 +131,7 @@ def _emit(
         names=[histories[one].name for one in group][:NAMED],
         packages=[" ".join(version) for version in first.likely],
         story=story.of_regression(tx, team_id, place, own, first),
-        level=first.blame.level,
+        level="regression" if first.is_regression else "suspicion",
     )
     guest = None if key.is_host else proxmox_store.known_guest(tx, scope, int(key.vmid))
     about = f"node/{own.name.partition('.')[0]}" if key.is_host else key.resource

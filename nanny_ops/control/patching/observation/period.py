@@ -13,6 +13,7 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.store.observation_store import KEY
 from nanny_ops.protocol.agents.feature import REGRESSION_CHECK
+from nanny_ops.protocol.downgrade import SAVED_FOR
 from nanny_ops.protocol.regression import OBSERVATION_PERIOD, RegressionOrder
 
 #: The checks after a patch. After one at 03:00 they see the night's jobs, the morning, noon and the afternoon.
@@ -49,12 +50,17 @@ def of(status: Upkeep | None) -> Period | None:
 
 
 def current(status: Upkeep | None, now: datetime) -> Period | None:
-    """Return the period of a target while it lasts: for a week, and then while a regression is open."""
+    """Return the period of a target while it lasts: for a week, and then while a symptom is open.
+
+    A symptom that needs no attention is followed only while a search can still downgrade the updates.
+    """
     found = of(status)
     if found is None or now < found.patched_at + OBSERVATION_PERIOD - MARGIN:
         return found
     known = failure_history.of(status).regressions
-    return found if any(one.symptom.is_open and one.is_regression for one in known) else None
+    is_recent = now < found.patched_at + SAVED_FOR
+    is_open = any(one.symptom.is_open and (is_recent or one.is_regression or one.needs_attention) for one in known)
+    return found if is_open else None
 
 
 def check_for(tx: Tx, agent: Agent | None, place: Place, now: datetime) -> RegressionOrder | None:
