@@ -25,6 +25,8 @@ FAILS, UNUSED, ENDED = "fails", "unused", "ended"
 COUNTED = frozenset({"job", "process", "request", "error_line"})
 #: The signals with which a proxy may pass on the failure of an application behind it.
 OF_THE_WEB = ("request", "page", "probe")
+#: How a program ended: by a fault of its own, such as SIGSEGV; or at once, without ever having run with its update.
+CRASHED, NOT_STARTED = "crashed", "not_started"
 #: The installers that apt's history tells apart.
 UNATTENDED, APT = "unattended-upgrades", "apt"
 #: ``NAME=VERSION``, or a file in apt's cache; neither needs quotes in a shell.
@@ -58,7 +60,7 @@ class ForeignUpdate:
 
 @dataclass(frozen=True, kw_only=True)
 class SuspectedUpdate:
-    """An update that may have caused a regression."""
+    """A recent update that a failing service uses. That alone does not make it the cause."""
 
     name: Name
     version: Name = ""
@@ -71,9 +73,9 @@ class SuspectedUpdate:
     patch_id: Name = ""
     #: False once a downgrade, a rollback or a newer update has replaced that version.
     is_installed: bool = True
-    #: Whether the subject had worked with that version before the symptom began.
+    #: Whether the subject had worked with that version, and whether that is only assumed. Only agents of 0.8.0 send
+    #: these two.
     has_worked: bool = False
-    #: Whether that is only assumed, since no success was seen.
     is_assumed: bool = False
     #: Whether the symptom has also shown while that version was taken back.
     is_cleared: bool = False
@@ -110,7 +112,7 @@ class Tally:
 
 @dataclass(frozen=True, kw_only=True)
 class Regression:
-    """One symptom, with the evidence by which ``diagnosis.blame`` judges it."""
+    """One symptom, with the evidence by which ``diagnosis.failure_cause`` judges it."""
 
     #: The same in each check of the target, also after further patches.
     key: Name
@@ -120,9 +122,9 @@ class Regression:
     subject: Name
     service: Name = ""
     state: Word = FAILS
-    #: The patch of the likeliest suspect, or else the last one before the symptom began, or else the first.
+    #: The patch of its cause, or else the last one before the symptom began, or else the first.
     patch_id: Name = ""
-    #: The first and the latest failure.
+    #: The first and the latest failure. A new error of an open symptom has the same key and a later ``since``.
     since: Word = ""
     last_at: Word = ""
     #: The latest success of a job or request; empty if none is known, and from agents before 0.9.0.
@@ -133,20 +135,29 @@ class Regression:
     #: Null for a state.
     count_before: Tally | None = None
     count_since: Tally | None = None
+    #: How often it failed: runs, requests, crashes or log lines; for a state, checks. 0 from agents before 0.9.0.
+    failures: Count = 0
+    #: Whether its service has answered no request since. Null for other signals, and from agents before 0.9.0.
+    fails_every_request: bool | None = None
+    #: Whether it is a state that also changes in normal operation.
+    is_unsteady: bool = False
+    #: ``crashed``, ``not_started`` or empty, by the init system or Docker. Null from agents before 0.9.0.
+    how_ended: Word | None = None
     #: A masked line of a log.
     quote: Sentence = ""
-    #: Whether its error is a crash or comes from faulty code. Null from an agent of 0.7.0, which looks for no other
-    #: cause, and does not say which updates had worked.
+    #: Whether its error is a crash or comes from faulty code. Only a control plane of 0.8.0 reads it.
     is_defect: bool | None = None
-    #: A sentence on a cause outside the patch. It is not certain if an update could bring it about too.
+    #: Only agents of 0.8.0 send a guess at a cause outside the patch, and whether it is certain. Newer agents send
+    #: a fixed sentence if there is no direct evidence, so that a control plane of 0.8.0 blames no update.
     other_cause: Sentence = ""
     is_cause_certain: bool = True
-    #: A weak symptom changes no condition, and holds nothing.
+    #: Whether there is no direct evidence against an update. Only a control plane of 0.7.0 reads it.
     is_weak: bool = False
     #: Whether a client could have brought it about, as with failed requests. Only a control plane of 0.7.0 asks that.
     strangers_can_cause: bool = False
-    #: The updates that its service uses, the closest first. They are listed also if the patch is not to blame.
+    #: The updates that its service uses, the closest first. The list may be incomplete.
     suspects: Annotated[list[SuspectedUpdate], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: What somebody else has changed in its service's settings, code or packages.
     later_changes: Annotated[list[LaterChange], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
 
     @property

@@ -29,6 +29,12 @@ NO_FORK = "can(no|')t (fork|start new thread)|fork.*(fail|unavailable)"
 ABSENT = r"no such|not found|not exist|n't exist|cannot find|failed to locate|ENOENT|missing|bad interp"
 DENIED = r"permission denied|EACCES|not (?:readable|writable)|access denied"
 _REJECTED = r"password authentication failed|WRONGPASS|(returned error:|HTTP Error) (40[134]|429|5\d\d)"
+#: Problems of the machine, which can make any program crash.
+OF_MACHINE = f"{DISK_FULL}|{READ_ONLY}|{DISK_ERROR}|{NO_MEMORY}|bad_alloc|{KILLED}|{TOO_MANY_FILES}|{NO_FORK}"
+_OF_SURROUNDINGS = (
+    *(OF_MACHINE, UNREACHABLE, LOOKUP_FAILED, UNKNOWN_HOST, EXPIRED, IN_USE, LOCKED, TOO_MANY_CLIENTS),
+    *(SERVER_REFUSES, SERVER_GONE, DENIED, _REJECTED, "no such file|timed out|unreachable|corrupt|assign requested"),
+)
 #: How clients that give no address name a server, by its usual port.
 PRODUCTS = {
     3306: r"mysql|mariadb|\[HY000\] \[2002\]",
@@ -88,6 +94,11 @@ _CAUSES = {
 def says(expression: str, line: str) -> bool:
     """Return whether a line matches one of this module's expressions."""
     return re.search(expression, line, re.IGNORECASE) is not None
+
+
+def is_of_surroundings(line: str) -> bool:
+    """Return whether an error is about the machine, the network, the data or another service."""
+    return says("|".join(_OF_SURROUNDINGS), line) or decisive_line.blames_another(line)
 
 
 def in_lines(lines: Sequence[str]) -> Cause | None:
