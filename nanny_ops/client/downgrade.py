@@ -32,3 +32,12 @@ class DowngradeCalls(Calls):
         """Show a downgrade with its result. Raises NotFound."""
         answer = self._send("GET", f"/api/downgrades/{segment(order_id)}", repeatable=True)
         return self._record(wire_downgrade.DowngradeRun, self._json(answer))
+
+    def answer_search(self, order_id: str, step: int, result: wire_downgrade.TestResult) -> wire_downgrade.DowngradeRun:
+        """Answer the ``question`` of a search with ``ask``; idempotent.
+
+        Raises NotFound, Forbidden, and Conflict if the search is not waiting for the result of that step.
+        """
+        path, body = f"/api/downgrades/{segment(order_id)}/answer", {"step": step, "result": result}
+        answer = self._send("POST", path, body=body, repeatable=True)
+        return self._record(wire_downgrade.DowngradeRun, self._json(answer))

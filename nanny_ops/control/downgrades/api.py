@@ -1,24 +1,28 @@
-"""Downgrades: plan, place and read."""
+"""Downgrades: plan, place, read, and answer the questions of a search."""
 
 from typing import TYPE_CHECKING, Annotated, Any
 
 from fastapi import Body, Response
 
+from nanny_ops.control.accounts import audit
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import kind as downgrade_kind
 from nanny_ops.control.downgrades import plan as downgrade_plan
+from nanny_ops.control.downgrades.search import answers
 from nanny_ops.control.http import agent_query
 from nanny_ops.control.http.caller import AsPerson
 from nanny_ops.control.http.router import Router
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.api.order import Key, Route, add_routes, strict
 from nanny_ops.control.state import Control
-from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, DowngradeRun
+from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest, DowngradeRun, SearchAnswer
 
 if TYPE_CHECKING:
     Request = DowngradeRequest
+    Answer = SearchAnswer
 else:
     Request = strict(DowngradeRequest)
+    Answer = strict(SearchAnswer)
 
 router = Router(prefix="/api/downgrades", tags=["patches"])
 EXAMPLES: dict[str, Any] = {
@@ -40,6 +44,11 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
         "description": "An update cannot be downgraded (details.refusal), the agent or its policy does not allow it, "
         "the target has an open downgrade, or the key was used for another request"
     },
+}
+ANSWER_RESPONSES: dict[int | str, dict[str, Any]] = {
+    403: {"description": "The role does not allow it"},
+    404: {"description": "No such order"},
+    409: {"description": "The search is not waiting for the result of this test"},
 }
 
 
@@ -65,6 +74,20 @@ async def create_downgrade(
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"{router.prefix}/{order.id}"
     return downgrade_kind.KIND.to_response(order)
+
+
+@router.post("/{order_id}/answer", responses=ANSWER_RESPONSES)
+async def answer_search(order_id: str, body: Answer, person: AsPerson, control: Control) -> DowngradeRun:
+    """Give a search with ``ask`` the result of the test that it waits for; idempotent, and needs the role operator."""
+
+    def write(tx: Tx) -> DowngradeRun:
+        order, now = order_service.get(tx, person, order_id, "downgrade"), control.clock()
+        person.require(order.team_id, "operator", "patch")
+        order = answers.answer(tx, order, SearchAnswer(step=body.step, result=body.result), now)
+        audit.note(tx, "downgrade.answer", order.id, now, order.team_id, step=body.step, result=body.result)
+        return downgrade_kind.KIND.to_response(order)
+
+    return await control.database.write(write)
 
 
 add_routes(router, "downgrade", get=Route("Show a downgrade with its result.", {404: {"description": "No such order"}}))

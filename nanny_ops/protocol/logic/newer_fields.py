@@ -37,6 +37,7 @@ _FIELDS: dict[Release, dict[str, Any]] = {
     },
     (0, 6): {"accept_loss": False, "guest_ids": [], "max_rollbacks": 1},
     (0, 7): {"remove_snapshots": False, "widen": False},
+    (0, 9): {"ask": False},
 }
 
 
@@ -53,6 +54,8 @@ DEFAULTS = {name: default for added in ADDED.values() for name, default in added
 #: The requests that have such fields. In others, the same names may be a user's own.
 PATHS = frozenset(
     {
+        "/api/downgrades",
+        "/api/downgrades/plan",
         "/api/maintenances",
         "/api/notifications",
         "/api/orders",

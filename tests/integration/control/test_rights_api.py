@@ -174,6 +174,7 @@ def content_of(site: Site, method: str, path: str, url: str) -> Request:
         "^/console/losses$": lambda: {"_action": "/console/prunes"},
         "/patch/selected$": lambda: {"guest": site.one("guests")},
         "/downgrade$": lambda: {"packages": "nginx"},
+        "/downgrades/.*/answer$": lambda: {"step": 1, "result": "works"},
         "/downgrades/plan$": site.order,
         "/exclusion$": lambda: {"reason": name},
         "/proxmox/": lambda: REPORTS[path.rpartition("/")[2]],

@@ -93,6 +93,7 @@ BODIES: dict[str, dict[str, Any]] = {
     "/api/rollouts/{rollout_id}/approve": {"json": {"plan_hash": "0" * 64}},
     "/api/readiness-checks/{order_id}/result": {"json": {"outcome": "ok"}},
     "/api/drains/{order_id}/result": {"json": {"outcome": "ok"}},
+    "/api/downgrades/{order_id}/answer": {"json": {"step": 1, "result": "works"}},
     "/api/windows/{window_id}": {"json": resources.WINDOW},
     "/api/schedules/{schedule_id}": {"json": resources.SCHEDULE},
     "/api/schedules/{schedule_id}/pause": {"json": {}},

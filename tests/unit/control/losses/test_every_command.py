@@ -97,7 +97,7 @@ HARMLESS = """
 #: Routes that start work which has a plan, a question or a way back of its own.
 PLANNED = """
     approve_investigation_action approve_rollout approve_run_actions continue_release_upgrade create_playbook_run
-    create_release_upgrade create_update retry_rollout run_schedule create_downgrade
+    create_release_upgrade create_update retry_rollout run_schedule create_downgrade answer_search
 """
 #: Routes that delete or replace, but that neither a command nor a form can reach.
 ONLY_FOR_PROGRAMS = """
