@@ -11,7 +11,7 @@ from nanny_ops.agent.order import Refused
 from nanny_ops.agent.trust import Trust
 from nanny_ops.errors import ForeignHost, Rejected, TooLarge
 from nanny_ops.machine.interface.verbs import KeySignature, ScriptJob
-from nanny_ops.machine.trust import downgrade, shipped_script
+from nanny_ops.machine.trust import check_probe, downgrade, shipped_script
 from nanny_ops.machine.trust.policy import Policy
 from nanny_ops.patch_scripts import shipped
 from nanny_ops.protocol.agents.offline_schedule import OfflineScript
@@ -84,6 +84,7 @@ class Scripts:
 
 def allowed(job: ScriptJob, policy: Policy) -> ScriptJob:
     """Return a job, unless it has arguments, hooks or probes that its target does not allow. Raises Refused."""
-    if forbidden := shipped_script.refusal(policy, job) or downgrade.refusal(policy, job):
+    forbidden = shipped_script.refusal(policy, job) or downgrade.refusal(policy, job)
+    if forbidden := forbidden or check_probe.refusal(policy, job):
         raise Refused(Outcome.REFUSED, forbidden)
     return downgrade.bounded(job, policy)

@@ -37,6 +37,7 @@ from nanny_ops.machine.interface.verbs import (
 )
 from nanny_ops.machine.trust import (
     carried_baseline,
+    check_probe,
     client_check,
     downgrade,
     regression_check,
@@ -330,7 +331,8 @@ class Authorizer:
             self._permit(release_upgrade.OPERATION, target)
         else:
             scripts.insert(0, job)
-        if forbidden := shipped_script.refusal(policy, job) or downgrade.refusal(policy, job):
+        forbidden = shipped_script.refusal(policy, job) or downgrade.refusal(policy, job)
+        if forbidden := forbidden or check_probe.refusal(policy, job):
             raise _refusal(forbidden)
         for script in scripts:
             if forbidden := policy.refuses(mode=mode, target=target, sha256=script.sha256):

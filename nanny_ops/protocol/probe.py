@@ -5,9 +5,11 @@ from typing import Annotated, Literal
 
 from annotated_types import Ge, Le, MaxLen
 
-ProbeKind = Literal["unit", "tcp", "http", "command", "load", "services"]
+ProbeKind = Literal["unit", "tcp", "http", "command", "load", "services", "check"]
 #: Probes that a dry run may make: they change nothing and need no earlier result.
-STATELESS = frozenset({"unit", "tcp", "http", "load"})
+STATELESS = frozenset({"unit", "tcp", "http", "load", "check"})
+#: The folder in a target with the admin's own check scripts.
+CHECKS_FOLDER = "/etc/nanny-ops/checks.d"
 #: Maximum time limit of a probe in seconds, and maximum number of probes of a target.
 MAX_PROBE_TIMEOUT, MAX_PROBES = 600, 64
 
@@ -19,7 +21,8 @@ class Probe:
     ``unit``: the unit or service ``unit`` is active in the target. ``tcp``: ``port`` accepts a connection. ``http``:
     ``url`` (or ``port`` and ``path``) returns ``status`` (0: any below 400) and a page that contains ``body``.
     ``command``: ``argv`` exits with 0 in the target. ``load``: the one-minute load average per CPU is at most ``most``.
-    ``services``: the systemd services that ran before the change run after it.
+    ``services``: the systemd services that ran before the change run after it. ``check``: the script named
+    ``unit`` in the target's ``/etc/nanny-ops/checks.d`` exits with 0; its time limit is always 30 seconds.
     """
 
     kind: ProbeKind

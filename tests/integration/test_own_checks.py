@@ -8,9 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from nanny_ops.machine.procedure import probe_checks
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.target_query import QueryResult
 from nanny_ops.machine.run import run
+from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
 from tests.support.processes import TIME_LIMIT
 from tests.support.shells import SHELLS, path_for
 from tests.support.tree import ROOT
@@ -96,3 +99,39 @@ def test_the_example_of_the_manual_is_critical_without_its_page(checks: Path) ->
     example = re.search(r"(?s)```sh\n(#!/bin/sh\n.*?)```", (ROOT / "docs/concepts.md").read_text())[1]
     add(checks, "shop", example.replace("127.0.0.1:3000", "127.0.0.1:1"))
     assert results(checks, ["dash"]) == {"shop": (2, "The shop lists no products.")}
+
+
+def probed(folder: Path, its_shell: list[str], name: str) -> probe_checks.Health:
+    probe = Probe(kind="check", unit=name)
+    _sh, *arguments = (str(folder) if word == CHECKS_FOLDER else word for word in probe_checks.build_query(probe).argv)
+    done = run([*its_shell, *arguments], timeout=TIME_LIMIT, env={"PATH": path_for(its_shell)})
+    return probe_checks.evaluate(probe, QueryResult(code=done.exit_code, output=done.stdout.decode()))
+
+
+@pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+def test_a_check_probe_passes_with_0_fails_with_1_or_2_and_is_unknown_otherwise(
+    checks: Path, its_shell: list[str]
+) -> None:
+    for code in range(4):
+        add(checks, f"exit {code}", f"#!/bin/sh\necho 'No cart.'; exit {code}\n")
+    found = [probed(checks, its_shell, f"exit {code}") for code in range(4)]
+    assert [healthy for healthy, _ in found] == [True, False, False, None]
+    assert found[2][1] == "/etc/nanny-ops/checks.d/exit 2 exited with 2. No cart."
+    assert "gave no result: its exit code is 3" in found[3][1]
+
+
+@pytest.mark.parametrize("its_shell", SHELLS, ids=lambda words: words[0])
+def test_a_check_probe_runs_nothing_but_a_listed_script_of_root(checks: Path, its_shell: list[str]) -> None:
+    mark = checks.parent / "ran"
+    script = f"#!/bin/sh\n: >{mark}\n"
+    for folder, name in ((checks, "shop"), (checks, "shop.bak"), (checks.parent, "outside")):
+        add(folder, name, script)
+    add(checks, "writable", script, mode=0o777)
+    for name in ("missing", "", "*", "sho?", "shop.bak", "../outside", "./shop", "--no-run", f"$(: >{mark})"):
+        healthy, reason = probed(checks, its_shell, name)
+        assert (healthy, "does not exist" in reason) == (None, True), name
+    healthy, reason = probed(checks, its_shell, "writable")
+    assert (healthy, "another user than root" in reason) == (None, True)
+    assert not mark.exists()
+    assert probed(checks, its_shell, "shop") == (True, "")
+    assert mark.exists()

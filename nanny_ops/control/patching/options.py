@@ -18,6 +18,7 @@ from nanny_ops.control.scripts import scripts
 from nanny_ops.control.settings import Settings
 from nanny_ops.errors import Conflict, ValidationFailed
 from nanny_ops.protocol.agents.feature import (
+    CHECK_PROBES,
     CLIENT_CHECK,
     CLONE_ONLY,
     DRY_RUN_PROBES,
@@ -44,7 +45,7 @@ from nanny_ops.protocol.patch_order import (
     PatchOptions,
     option_argv,
 )
-from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
 from nanny_ops.protocol.text.example_address import WHY, is_example
 
 ONE_ARGUMENT = (
@@ -98,6 +99,7 @@ def needed(options: PatchOptions, target: str) -> dict[str, str]:
         PRUNE: _differs(options),
         HOOKS: bool(options.hooks),
         PROBES: bool(options.probes or options.bake_seconds),
+        CHECK_PROBES: any(probe.kind == "check" for probe in options.probes),
         **{option.feature: True for name, option in DECLARED.items() if option.feature and getattr(options, name)},
         QEMU: target_key.parse(target).is_vm,
     }
@@ -214,6 +216,9 @@ def _check_probe(field: str, probe: Probe) -> None:
         raise ValidationFailed(f"{field}: a probe of the kind {probe.kind} needs {needed}.", field="probes")
     if probe.kind == "unit" and not UNIT.fullmatch(probe.unit):
         raise ValidationFailed(f"{field}: {probe.unit!r} is not the name of a unit.", field="probes")
+    if probe.kind == "check" and (not probe.unit or "/" in probe.unit):
+        message = f"a probe of the kind check needs the file name of a script in {CHECKS_FOLDER}, without the folder"
+        raise ValidationFailed(f"{field}: {message}.", field="probes")
     if probe.url and not _is_address(probe.url):
         raise ValidationFailed(
             f"{field}: url must begin with http:// or https:// and contain no password.", field="probes"

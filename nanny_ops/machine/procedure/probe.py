@@ -124,7 +124,7 @@ def unproven(context: JobContext) -> list[str]:
 def display_name(probe: Probe) -> str:
     """Return the name of a probe for reports."""
     match probe.kind:
-        case "unit":
+        case "unit" | "check":
             words = probe.unit
         case "tcp":
             words = f"{probe.host}:{probe.port}" if probe.host else str(probe.port)

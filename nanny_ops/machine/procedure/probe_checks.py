@@ -5,9 +5,11 @@ import re
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import flaw_of
 from nanny_ops.diagnosis.profile import Profile
+from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact, profile_script
-from nanny_ops.protocol.probe import Probe
+from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
+from nanny_ops.protocol.text.redaction import masked_text
 
 #: Whether a probe passed, None if unknown, and the reason.
 Health = tuple[bool | None, str]
@@ -41,6 +43,10 @@ _FETCH = (
 )  # fmt: skip
 #: Maximum number of bytes of a page inside a VM to search.
 PAGE = 16_384
+#: Time limit in seconds for ``plugins.sh`` with one script, which itself gets 30 seconds.
+_CHECK_SECONDS = 45
+#: The exit codes of a monitoring plugin that are a result: OK, warning and critical.
+_CHECK_RESULTS = {"0": True, "1": False, "2": False}
 _STATUS = r"HTTP/\S+ (\d{3})"
 
 
@@ -52,6 +58,8 @@ def build_query(probe: Probe) -> Query:
             return Query(argv=["systemctl", "is-active", "--", probe.unit], seconds=seconds)
         case "command":
             return Query(argv=probe.argv, seconds=seconds, stream="stderr")
+        case "check":
+            return shell.query("plugins", CHECKS_FOLDER, "--only", probe.unit, seconds=_CHECK_SECONDS, max_output=1024)
         case "load":
             return Query(argv=["sh", "-c", _LOAD], seconds=seconds)
         case "services":
@@ -80,6 +88,8 @@ def evaluate(probe: Probe, answer: QueryResult) -> Health:
             return _unit(probe, answer)
         case "command":
             return _command(probe, answer)
+        case "check":
+            return _check(probe, answer)
         case "load":
             return _load(probe, answer)
         case "services":
@@ -149,6 +159,20 @@ def _command(probe: Probe, answer: QueryResult) -> Health:
         answer.code == 0,
         "" if answer.code == 0 else f"The command ended with exit code {answer.code}. {output}".strip(),
     )
+
+
+def _check(probe: Probe, answer: QueryResult) -> Health:
+    """Evaluate the output of ``plugins.sh``: one row if the script exists, and then the line ``end``."""
+    script = f"{CHECKS_FOLDER}/{probe.unit}"
+    if answer.code == 0 and answer.output == "end\n":
+        return unknown(f"{script} does not exist, or is a backup copy or not a program.")
+    row = re.fullmatch(r"plugin\t[^\t]*\t(\d+)\t(.*)\nend\n", answer.output)
+    if answer.code != 0 or row is None:
+        return unknown(f"the result of {script} could not be read.")
+    code, first_line = row[1], masked_text(row[2]).strip()
+    if code not in _CHECK_RESULTS:
+        return unknown(f"{script} gave no result: {first_line.rstrip('.')}.")
+    return (True, "") if _CHECK_RESULTS[code] else (False, f"{script} exited with {code}. {first_line}".strip())
 
 
 def _load(probe: Probe, answer: QueryResult) -> Health:

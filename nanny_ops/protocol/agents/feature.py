@@ -27,6 +27,8 @@ HOOKS = "hooks"
 PROBES = "probes"
 #: Runs probes in a dry run, with which a rollout checks a target after a reboot or the bake time.
 DRY_RUN_PROBES = "dry-run-probes"
+#: Runs probes of the kind ``check``.
+CHECK_PROBES = "check-probes"
 #: Starts a stopped guest for the order and stops it again.
 START_STOPPED = "start-stopped"
 #: Patches VMs through the QEMU guest agent.
@@ -110,6 +112,7 @@ FEATURES: dict[str, str] = {
     HOOKS: "hooks",
     PROBES: "probes and bake_seconds",
     DRY_RUN_PROBES: "probes of a rollout after a reboot or the bake time",
+    CHECK_PROBES: "probes of the kind check",
     START_STOPPED: "start_stopped",
     REHEARSAL: "rehearse",
     CLONE_ONLY: "nothing; the search for a suspect runs on clones",
@@ -154,6 +157,7 @@ ANNOUNCED: tuple[str, ...] = (
     HOOKS,
     PROBES,
     DRY_RUN_PROBES,
+    CHECK_PROBES,
     START_STOPPED,
     REHEARSAL,
     QEMU,

@@ -7,7 +7,7 @@ from typing import Any
 from nanny_ops.errors import SettingsError
 from nanny_ops.protocol.probe import Probe
 
-FORMS = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, command:WORDS, load:MOST or services"
+FORMS = "unit:NAME, tcp:[HOST:]PORT, http:URL, http:URL=STATUS, check:NAME, command:WORDS, load:MOST or services"
 
 
 def parse(text: str) -> dict[str, Any]:
@@ -17,7 +17,7 @@ def parse(text: str) -> dict[str, Any]:
         kind, rest = "http", text
     try:
         match kind:
-            case "unit":
+            case "unit" | "check":
                 return {"kind": kind, "unit": rest}
             case "tcp":
                 host, _, port = rest.rpartition(":")
@@ -41,6 +41,7 @@ def subject(probe: Probe) -> str:
     url = probe.url or f"http://{probe.host or 'localhost'}:{probe.port}{probe.path}"
     return {
         "unit": probe.unit,
+        "check": probe.unit,
         "tcp": f"{probe.host}:{probe.port}" if probe.host else str(probe.port),
         "http": f"{url}={probe.status}" if probe.status else url,
         "command": shlex.join(probe.argv),

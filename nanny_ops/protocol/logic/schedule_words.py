@@ -43,6 +43,7 @@ _PROBES = {
     "unit": "the unit {} is active",
     "tcp": "port {} accepts a connection",
     "http": "{} answers",
+    "check": "the script {} in checks.d succeeds",
     "command": "the command {} succeeds",
     "load": "the load per CPU is at most {}",
 }

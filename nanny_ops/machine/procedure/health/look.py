@@ -19,6 +19,7 @@ from nanny_ops.machine.procedure.health.logs.log_file import is_log_of
 from nanny_ops.machine.procedure.health.logs.repeats import Repeat
 from nanny_ops.machine.procedure.health.unit import SUPERVISED, Unit
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
+from nanny_ops.protocol.probe import CHECKS_FOLDER
 from nanny_ops.protocol.text.redaction import masked_text
 
 #: Maximum number of characters of the names of units that a look asks for, so that it stays one call.
@@ -36,8 +37,6 @@ _SUBJECTS = (
     "its network",
     "containers",
 )
-#: Where the admin of a target keeps its own checks.
-PLUGINS = "/etc/nanny-ops/checks.d"
 #: The exit codes of monitoring plugins; any other says that a check could not run.
 OK, WARNING, CRITICAL = range(3)
 
@@ -347,7 +346,7 @@ def queries(
         *([] if states_only else of_next_start),
         query("signs", *(["--no-logs"] if states_only else since), seconds=100, max_output=36_000),
         shell.query("servers", *([] if read_only else sockets), seconds=120, max_output=20_000),
-        shell.query("plugins", PLUGINS, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
+        shell.query("plugins", CHECKS_FOLDER, *(["--no-run"] if read_only else []), seconds=160, max_output=12_000),
         query("listeners", seconds=90, max_output=14_000),
         network_query(has_systemd=has_systemd),
         *([containers] if before is None or before.engine else []),

@@ -1,11 +1,13 @@
 # shellcheck shell=sh disable=SC2016
 # Run the admin's own checks, and print the exit code and the first line of each. Arguments: their folder, and
-# --no-run to print only those that cannot run.
+# --no-run to print only those that cannot run, or --only and a name to run one check. That name is only compared
+# with the names in the folder; it never becomes part of a path.
 # own_program.sh comes before this text.
 cd / || exit
-folder=$1 option=${2:-} count=0 until=$(($(date +%s) + 120))
+folder=$1 option=${2:-} wanted=${3:-} count=0 until=$(($(date +%s) + 120))
 tell() { printf 'plugin\t%s\t%s\t%s\n' "$(printf '%.100s' "${file##*/}" | tr '\t\n' '  ')" "$1" "$(printf '%.300s' "$2" | tr '\t\r' '  ')"; }
 for file in "$folder"/*; do
+    if [ "$option" = --only ] && [ "${file##*/}" != "$wanted" ]; then continue; fi
     if is_copy "$file" || ! is_program "$file"; then continue; fi
     count=$((count + 1))
     unfit=$(why_unfit "$file")

@@ -169,10 +169,13 @@ options:
       kind:
         description: The kind of probe.
         type: str
-        choices: [unit, tcp, http, command, load, services]
+        choices: [unit, tcp, http, command, load, services, check]
         required: true
       unit:
-        description: The systemd unit that must be active.
+        description:
+          - The systemd unit that must be active.
+          - For the kind V(check), the file name of a script in the target's C(/etc/nanny-ops/checks.d) that must exit
+            with 0. That kind needs a control plane and an agent of version 0.9.0 or later.
         type: str
       host:
         description: Address to connect to. Defaults to the target itself.

@@ -15,7 +15,7 @@ HOOK = {
 PROBE = {
     "kind": {
         "type": "str",
-        "choices": ["unit", "tcp", "http", "command", "load", "services"],
+        "choices": ["unit", "tcp", "http", "command", "load", "services", "check"],
         "required": True,
     },
     "unit": {"type": "str"},

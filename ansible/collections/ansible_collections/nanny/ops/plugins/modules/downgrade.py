@@ -23,7 +23,7 @@ extends_documentation_fragment:
   - nanny.ops.control_plane.CHANGES
   - nanny.ops.patch.PROBES
 notes:
-  - Here O(probes) are checks that show the fault, of the kinds V(unit), V(tcp), V(http) and V(load).
+  - Here O(probes) are checks that show the fault, of the kinds V(unit), V(tcp), V(http), V(load) and V(check).
 options:
   guest:
     description: The name or VMID of the guest. One of O(guest), O(vmid), O(agent_id) and O(hostname) is required.
@@ -51,12 +51,15 @@ options:
     elements: str
   search:
     description:
-      - Whether to try one update at a time until the symptom ends. Each that does not help is installed again.
+      - Whether to find the faulty update by bisection. At the end, only the faulty update is downgraded.
+      - The test is O(probes), or else the failure that nanny-ops has reported.
       - Nothing is changed if no check sees a symptom.
     type: bool
     default: false
   allow_vendor:
-    description: Whether a vendor's release may go back too, although it may have migrated data.
+    description:
+      - Whether a vendor's release may go back too, although it may have migrated data.
+      - With O(search), whether vendors' releases and Compose images take part in the search.
     type: bool
     default: false
   ignore_exclusion:
@@ -87,6 +90,16 @@ EXAMPLES = r"""
         port: 80
         path: /cart
   delegate_to: localhost
+
+- name: Search with the guest's script /etc/nanny-ops/checks.d/shop, and include vendors' releases
+  nanny.ops.downgrade:
+    guest: shop
+    search: true
+    allow_vendor: true
+    probes:
+      - kind: check
+        unit: shop
+  delegate_to: localhost
 """
 
 RETURN = r"""
@@ -99,6 +112,7 @@ updates:
   sample: [{source: nginx, services: [nginx.service], security: true, cves: [], refusal: ""}]
 downgrade:
   description: The order with its result. Its C(symptom) is V(ended), V(stays) or V(unknown).
+    After a search, C(faulty) lists the faulty source packages, and C(steps) the tests.
   returned: if one was placed
   type: dict
   sample: {id: downgrade-8d2b, outcome: ok, symptom: ended, cleared: []}
