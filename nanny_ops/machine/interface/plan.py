@@ -62,6 +62,7 @@ class RegressionPlan:
     is_allowed: bool = False
     #: Whether logs may be read on the word of a carried state.
     may_read_logs: bool = False
+    tested: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

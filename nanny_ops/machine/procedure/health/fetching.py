@@ -81,6 +81,12 @@ def again(context: JobContext, course: Course, seen: Look, *, is_carried: bool) 
     return replace(seen, pages=seen.pages | kept)
 
 
+def statuses(context: JobContext, chosen: Sequence[Page]) -> list[int]:
+    """Return the HTTP status of each page, or 0; no redirect is followed. Raises MachineError, StepFailed."""
+    found = (pages.parts(_state(reply))[0] for reply in _fetch(context, chosen))
+    return [int(status) if status.isdecimal() else 0 for status in found]
+
+
 def _unknown_ports(look: Look) -> list[Item]:
     """Return the TCP ports that are asked in no other protocol."""
     return [port for port in web_ports.tcp_ports(look) if questions.protocol_of(port, look) is None]
