@@ -18,6 +18,8 @@ from nanny_ops.protocol.text.clock import stamp_optional
 
 TOPIC = "fleet"
 OWN_PROBLEM = "installation.problem"
+#: A failure in the days after a patch that an update is known to have caused, and one without a known cause.
+REGRESSION_FOUND, FAILURE_FOUND = "regression.found", "failure.found"
 #: The end of an order of each kind.
 ENDS = tuple(f"{kind}.ended" for kind in get_args(Kind))
 #: Every kind of event with its description.
@@ -44,7 +46,8 @@ KINDS: dict[str, str] = {
     "security.waiting": "checks have found new security fixes; their numbers, packages and targets",
     "downgrade.ended": "a downgrade or its search has ended; the packages, and whether the symptom has ended",
     "updates.undone": "an admin has rolled back what a patch had installed; the versions, and whether they are held",
-    "regression.found": "something fails days after a patch; level, count, names, likely packages, and the story",
+    REGRESSION_FOUND: "an update has caused a failure after its patch; count, names, faulty packages, and the story",
+    FAILURE_FOUND: "something fails after a patch, and no cause is known; whether it is urgent, count, names, failures",
     "restart.needed": "a host or guest needs a restart after an update; reason, and the order that reported it",
     "restart.settled": "a host or guest does not need a restart any more",
     "node.resting": "a node is paused after repeated failures; failures, reason and end of the pause",

@@ -1,19 +1,16 @@
 """What a message says of a fleet event: a title with what has happened, lines for people, and a page."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import tzinfo
 from typing import Any, NamedTuple
 
-import msgspec
-
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import OWN_PROBLEM
+from nanny_ops.control.events.fleet_events import FAILURE_FOUND, OWN_PROBLEM, REGRESSION_FOUND
 from nanny_ops.control.fleet import selection
 from nanny_ops.control.guests import notice
 from nanny_ops.control.investigations.kind import diagnosis_of
-from nanny_ops.control.notifications import rule, step_event
+from nanny_ops.control.notifications import failure_text, rule, step_event
 from nanny_ops.control.notifications.rule import Record
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
@@ -22,7 +19,6 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, held_versions, patch_story, pinned_fixes
 from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.observation import news
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -114,8 +110,6 @@ OMITTED = frozenset(
     }
     | {"cause", "rule", "task", "node", "planned", "verdict", "verdict_counts", "about_name", "release", "downgrade"}
 )
-#: Divides a next step, so that each command has a line of its own.
-_BEFORE_CHOICE = re.compile(r"(?<=\.) (?=(?:If|To) )")
 _OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 #: The pages of objects, by the first part of their names.
 _PAGES = {
@@ -195,8 +189,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
     if write := {"downgrade.ended": _downgrade, "updates.undone": _undone}.get(kind):
         text = write(record)
         return text._replace(lines=[*text.lines, *_pinned_on(tx, team_id, record)])
-    if kind == news.KIND:
-        return _regression(record, zone)
+    if kind in (REGRESSION_FOUND, FAILURE_FOUND):
+        return _late_failure(record, zone)
     if detail.get("by_hand"):
         return _by_hand(tx, team_id, record, zone)
     if kind == notice.KIND:
@@ -418,20 +412,11 @@ def _undone(record: Record) -> Text:
     return Text(f"{name}: {updates} held back after your rollback", lines, "/console/holds")
 
 
-def _regression(record: Record, zone: tzinfo | None) -> Text:
-    detail = msgspec.convert(record["detail"], news.Detail)
-    first, *others = detail.names
-    facts, steps = detail.story.facts(), _BEFORE_CHOICE.split(detail.story.next_step)
-    lines = [facts[0], *steps, *facts[1:]] if detail.story.is_brief else [*facts, *steps]
-    has, have = ("has", "have") if detail.level == "regression" else ("may have", "may have")
-    title = f"{first} {has} a regression"
-    if others:
-        title = f"{first} and {counted(detail.count - 1, 'other')} {have} a regression"
-        lines[0] = f"{first}: {lines[0]}"
-        lines.append(f"Also affected: {with_rest(others, detail.count - 1)}. 'nanny-ops status' has each story.")
-    if detail.packages and (detail.level == "regression" or not others):  # suspicions need not share an update
-        title += f", likely from {join_names([package.partition(' ')[0] for package in detail.packages])}"
-    return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record), len(lines))
+def _late_failure(record: Record, zone: tzinfo | None) -> Text:
+    detail, is_regression = record["detail"], record["kind"] == REGRESSION_FOUND
+    title, lines = failure_text.of_regression(detail) if is_regression else failure_text.of_failures(detail)
+    path = _path(record) if is_regression or detail["count"] == 1 else "/console"
+    return Text(title, [wording.with_local_times(line, zone) for line in lines], path, len(lines))
 
 
 def _exposed(detail: Mapping[str, Any]) -> Text:

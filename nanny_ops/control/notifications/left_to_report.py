@@ -37,8 +37,6 @@ from nanny_ops.protocol.verdict import DOWN
 
 #: A run that begins within this time is about to install its updates.
 IMMINENT = timedelta(hours=12)
-#: Apprise's names of the services whose receiver is a program.
-_OF_PROGRAMS = frozenset({"JSON", "XML", "Form"})
 #: The names of the pending packages, by target.
 Pending = Mapping[Place, set[str]]
 
@@ -62,9 +60,8 @@ def narrow(
 
 def _awaits_reports(target: Target) -> bool:
     """Return whether a target is that of a person who gets reports, and has not asked for single events."""
-    is_person = target.type == "apprise" and target.address not in _OF_PROGRAMS
     wants_events = "all" in target.rules or bool(target.events)
-    return target.awaits_report and is_person and "digest" in target.rules and not wants_events
+    return target.awaits_report and rule.is_person(target) and "digest" in target.rules and not wants_events
 
 
 def _sends_report(parent: StoredOrder | None) -> bool:

@@ -13,7 +13,7 @@ from itertools import takewhile
 import structlog
 
 from nanny_ops.control.db.database import Database, Tx
-from nanny_ops.control.events.fleet_events import subject
+from nanny_ops.control.events.fleet_events import FAILURE_FOUND, subject
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.investigations import explainer
@@ -135,8 +135,13 @@ def claim(tx: Tx, target_id: str, now: datetime) -> tuple[Target, list[Delivery]
         return None
     if not (due := notification_store.pending(tx, target.id, COMBINED if target.type == "apprise" else 1)):
         return None
-    due = list(takewhile(lambda item: not item.message.get("html"), due)) or due[:1]  # a report is never combined
+    due = list(takewhile(_can_be_combined, due)) or due[:1]
     return notification_store.change(tx, target, claim=secrets.token_hex(16), not_before=_after(now, LEASE)), due
+
+
+def _can_be_combined(delivery: Delivery) -> bool:
+    """Return False for a report and for new failures, which are summaries already and need their own titles."""
+    return not delivery.message.get("html") and delivery.message.get("type") != FAILURE_FOUND
 
 
 def record(tx: Tx, claimed: Target, attempted: Sequence[Delivery], error: NannyError | None, now: datetime) -> None:

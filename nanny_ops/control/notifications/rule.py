@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events.fleet_events import OWN_PROBLEM
+from nanny_ops.control.events.fleet_events import FAILURE_FOUND, OWN_PROBLEM, REGRESSION_FOUND
 from nanny_ops.control.events.store.event_store import Event
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.notifications import step_event
@@ -31,7 +31,7 @@ RECOVERIES = {
     "maintenance.halted": "maintenance.resumed",
 }
 #: Suffixes of the kinds of other failures, and of events that need attention although nothing has failed.
-FAILURES = ("failed", ".missed", ".blocked", "patch.waiting", "regression.found")
+FAILURES = ("failed", ".missed", ".blocked", "patch.waiting", REGRESSION_FOUND)
 WARNINGS = (
     ".overrun",
     ".approval_requested",
@@ -48,6 +48,8 @@ REBOOT_EVENTS = {
 }
 #: Steps of a node maintenance in which its node may be down.
 AWAY = frozenset({"reboot", "settle"})
+#: Apprise's names of the services whose receiver is a program.
+_OF_PROGRAMS = frozenset({"JSON", "XML", "Form"})
 
 
 def severity(record: Record) -> Severity:
@@ -59,6 +61,8 @@ def severity(record: Record) -> Severity:
         return "failure" if record["detail"].get("tone") == "bad" else "warning"
     if kind == "cve.exposed":
         return "failure" if any(one["exploited"] for one in record["detail"].get("cves", ())) else "warning"
+    if kind == FAILURE_FOUND:
+        return "failure" if record["detail"].get("is_urgent") else "warning"
     if kind.startswith("finding."):
         return "warning" if kind == "finding.opened" else "success"
     if kind.endswith(".ended"):
@@ -89,7 +93,7 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     """Return whether a target's rules select an event; call it once for each event, in order."""
     if record["kind"] == OWN_PROBLEM:  # a target would hear of its own failure only when that is over
         return hears_own_problems(target) and [one["id"] for one in record["detail"]["problems"]] != [target.id]
-    if target.events and not any(matches(record["kind"], pattern) for pattern in target.events):
+    if not _subscribes(target, record["kind"]):
         return False
     if record["detail"].get("clone_only"):  # the report has the result of all tries
         return False
@@ -101,9 +105,24 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     return "all" in target.rules or ("failures" in target.rules and level in {"failure", "warning"})
 
 
+def is_person(target: Target) -> bool:
+    """Return whether a target is a mailbox, a chat or a push service, and no program."""
+    return target.type == "apprise" and target.address not in _OF_PROGRAMS
+
+
+def _subscribes(target: Target, kind: str) -> bool:
+    """Return whether a target's list of events, if it has one, includes a kind.
+
+    A person who asks for regressions also gets the failures without a known cause, as any of them may be a regression.
+    A program does not, since it may answer with a downgrade.
+    """
+    kinds = (kind, REGRESSION_FOUND) if kind == FAILURE_FOUND and is_person(target) else (kind,)
+    return not target.events or any(matches(one, pattern) for one in kinds for pattern in target.events)
+
+
 def hears_own_problems(target: Target) -> bool:
     """Return whether a target gets the installation's problems; so does a person who waits only for reports."""
-    if target.events and not any(matches(OWN_PROBLEM, pattern) for pattern in target.events):
+    if not _subscribes(target, OWN_PROBLEM):
         return False
     if target.type == "apprise" and "digest" in target.rules:
         return True

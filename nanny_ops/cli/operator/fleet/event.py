@@ -28,8 +28,8 @@ COLUMNS: dict[str, Column] = {
     "details": Note("more"),
     "order": Extra("order"),
 }
-#: Fields of events that have their own columns.
-OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target"})
+#: Fields of events that have their own columns, or are too long for a column.
+OMITTED_FIELDS = frozenset({"agent_id", "operation_id", "batch_id", "target", "failing_targets"})
 
 
 @app.command("list")

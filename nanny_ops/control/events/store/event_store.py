@@ -245,6 +245,14 @@ def page(
     return [Event(**row._mapping) for row in rows], total
 
 
+def last_at(tx: Tx, subject: str, kind: str, after: datetime, flag: str, *, value: bool) -> datetime | None:
+    """Return when the last fleet event of a kind had a value in its detail ``flag``; None if not ``after`` a time."""
+    chosen = events.c.subject == subject, events.c.kind == kind, events.c.object.is_not(None), events.c.at > after
+    query = select(events.c.at).where(*chosen, events.c.payload[("record", "detail", flag)].as_boolean() == value)
+    found: datetime | None = tx.connection.execute(query.order_by(events.c.seq.desc()).limit(1)).scalar()
+    return found
+
+
 def last_seq(tx: Tx) -> int:
     """Return the newest ``seq``, 0 for an empty log."""
     return tx.connection.execute(LAST).scalar() or 0

@@ -20,6 +20,7 @@ from nanny_ops.control.orders.store.order_store import UNLISTED
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import regressions
 from nanny_ops.control.patching.observation import period as observation_period
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.observation.period import RETRY_AFTER, Period
 from nanny_ops.control.patching.store import observation_store
 from nanny_ops.errors import Conflict, NannyError
@@ -67,8 +68,11 @@ def find_due(tx: Tx, now: datetime, *, is_scheduled: bool) -> list[Due]:
     occupied = {(order.agent_id, order.target) for order in orders}
     teams = {team_id for team_id, _, _ in waiting}
     machines = {one.place: one for team_id in teams for one in selection.all_candidates(tx, team_id)}
+    searched = {key for team_id in teams for key in searches.running(tx, team_id)}
     due = []
     for team_id, key, found in waiting:
+        if key in searched:  # the check would see a state that the search has made on purpose
+            continue
         machine = machines.get(key)
         if machine is None or (agent := _agent_of(machine, now)) is None:
             due.append(Due(key, found, None))

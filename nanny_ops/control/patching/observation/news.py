@@ -1,141 +1,125 @@
-"""The event ``regression.found``: once for each target and cause.
+"""When a team is told of the failures that checks find in the days after a patch. Each failure is reported once.
 
-A new cause is announced at once. Further targets with a known cause are gathered into one later event. Error
-lines get one event for a whole run.
+- A failure with a known cause is reported at once. Further targets with that cause share one later event.
+- An outage, or a failing probe or script of the admin, is reported at once.
+- All other failures share at most one event a day.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 
 import msgspec
 
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.events import fleet_events
-from nanny_ops.control.fleet.store import patch_status_store, proxmox_store
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history, story
+from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression, sharing_announcements
+from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
+from nanny_ops.control.patching.observation import failure_events, searches
+from nanny_ops.control.patching.observation.failure_events import Group
 from nanny_ops.control.patching.observation.period import Period
 from nanny_ops.control.patching.store import observation_store
-from nanny_ops.protocol.condition import Story
-from nanny_ops.protocol.logic import target_key
-from nanny_ops.protocol.text.clock import EPOCH
+from nanny_ops.control.patching.store.offered_store import Version
+from nanny_ops.protocol.regression import FAILS
 
-KIND = "regression.found"
-#: The least time between two events about one cause.
+#: The least time between two events about one cause, unless the later failure is urgent.
 GATHER = timedelta(hours=4)
-#: How long the event on error lines waits for the team's other checks, so that it names their targets too.
+#: The least time between two events about failures that are not urgent and have no known cause.
+DAY = timedelta(hours=24)
+#: How long that event waits for the team's other checks, so that it names their targets too.
 PATIENCE = timedelta(minutes=15)
-#: Targets that an event names.
-NAMED = 30
+#: How long after an urgent event the next one waits for those checks; one outage may hit hundreds of guests.
+BURST = timedelta(minutes=5)
 
-
-@dataclass(frozen=True, kw_only=True)
-class Detail:
-    """The details of the event; its object is the first of its targets."""
-
-    count: int
-    names: list[str]
-    #: The likely suspects of the first target, each as its name and its version, and that target's story.
-    packages: list[str]
-    story: Story
-    #: After a ``suspicion`` its targets still count as working, and nothing is held.
-    level: str = "regression"
+Histories = Mapping[Place, FailureHistory]
 
 
 def find_due(tx: Tx, now: datetime) -> list[str]:
-    """Return the teams that are to be told of a regression."""
+    """Return the teams that are to be told of a failure."""
     return [
         team_id for team_id in team_store.every(tx) if _next(tx, team_id, failure_history.of_team(tx, team_id), now)
     ]
 
 
 def announce(tx: Tx, team_id: str, now: datetime) -> None:
-    """Emit the events that are due, one for each cause."""
+    """Emit the events that are due."""
     tx.lock(f"regressions {team_id}")
     histories = dict(failure_history.of_team(tx, team_id))
     while group := _next(tx, team_id, histories, now):
-        _emit(tx, team_id, group, histories, now)
-        for place, new in group.items():
-            own = histories[place]
-            told = replace(new, announced_at=now, announced_for=new.run_id if _is_error_line(new) else "")
-            marked = [told if one is new else one for one in own.regressions]
-            histories[place] = own = replace(own, regressions=sharing_announcements(marked))
+        failure_events.emit(tx, team_id, group, histories, now)
+        for place, told in group.items():
+            histories[place] = _announced(histories[place], told, now)
             if (status := patch_status_store.find(tx, *place)) is not None:
-                failure_history.put(tx, status, own)
+                failure_history.put(tx, status, histories[place])
 
 
-def _next(
-    tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory], now: datetime
-) -> dict[Place, KnownRegression]:
-    """Return the symptoms of the next event that is due, by their targets."""
-    untold = [(place, one) for place, own in histories.items() for one in own.unannounced]
-    untold.sort(key=lambda pair: (not pair[1].is_regression, not pair[1].likely))
-    known = [(place, one) for place, own in histories.items() for one in own.regressions]
-    told_runs = {one.announced_for for _, one in known if one.announced_for}
-    recent = [(place, one) for place, one in known if (one.announced_at or EPOCH) > now - GATHER]
-    for own_place, first in untold:
-        if _is_error_line(first):
-            is_due = first.run_id not in told_runs and not _awaits_checks(tx, team_id, first, now)
-        else:
-            is_due = not any(place != own_place and _joins(first, one) for place, one in recent)
-        if is_due:
-            group = {own_place: first}
-            for place, one in untold:
-                if _joins(one, first):
-                    group.setdefault(place, one)
+def _announced(own: FailureHistory, told: Sequence[KnownRegression], now: datetime) -> FailureHistory:
+    keys = {one.symptom.key for one in told}
+    marked = [replace(one, announced_at=now) if one.symptom.key in keys else one for one in own.regressions]
+    return replace(own, regressions=sharing_announcements(marked))
+
+
+def _next(tx: Tx, team_id: str, histories: Histories, now: datetime) -> Group:
+    """Return the failures of the next event that is due."""
+    waiting = _waiting(tx, team_id, histories)
+    if group := _next_regression(tx, team_id, histories, waiting, now):
+        return group
+    failures = _among(waiting, lambda one: not one.is_regression)
+    # The message about an outage also lists the other new failures of its target.
+    if urgent := {place: found for place, found in failures.items() if found[0].is_urgent}:
+        last_at = failure_events.last_failure_event(tx, team_id, now - BURST, is_urgent=True)
+        return {} if last_at and _awaits_checks(tx, team_id, urgent, last_at + BURST, now) else urgent
+    if not failures or failure_events.last_failure_event(tx, team_id, now - DAY, is_urgent=False):
+        return {}
+    found_at = min(one.found_at for found in failures.values() for one in found)
+    return {} if _awaits_checks(tx, team_id, failures, found_at + PATIENCE, now) else failures
+
+
+def _waiting(tx: Tx, team_id: str, histories: Histories) -> Group:
+    """Return the failures that are yet to be reported, without those that may have ended or that a search has made."""
+    untold = {place: found for place, own in histories.items() if (found := own.unannounced)}
+    searched = searches.last(tx, team_id) if untold else {}
+    for place in searched.keys() & untold.keys():
+        untold[place] = [one for one in untold[place] if not searched[place].explains(one)]
+    return _among(untold, lambda one: one.symptom.state == FAILS)
+
+
+def _among(group: Group, is_chosen: Callable[[KnownRegression], bool]) -> Group:
+    """Return the chosen failures, with the target of the most serious failure first."""
+    chosen = [(place, found) for place, failures in group.items() if (found := list(filter(is_chosen, failures)))]
+    return dict(sorted(chosen, key=lambda pair: pair[1][0].order))
+
+
+def _next_regression(tx: Tx, team_id: str, histories: Histories, waiting: Group, now: datetime) -> Group:
+    for cause in dict.fromkeys(frozenset(one.likely) for found in waiting.values() for one in found if one.likely):
+        has_cause = partial(_has_cause, cause)
+        group = _among(waiting, has_cause)
+        place, (first, *_) = next(iter(group.items()))
+        elsewhere = (one for other, own in histories.items() if other != place for one in own.regressions)
+        last_at = max((one.announced_at for one in elsewhere if one.announced_at and has_cause(one)), default=None)
+        if last_at is None or last_at <= now - GATHER:
+            return group
+        if first.is_urgent and not _awaits_checks(tx, team_id, group, last_at + BURST, now):
             return group
     return {}
 
 
-def _is_error_line(known: KnownRegression) -> bool:
-    return known.symptom.signal == ERROR_LINE and not known.is_regression
+def _has_cause(versions: frozenset[Version], known: KnownRegression) -> bool:
+    return not versions.isdisjoint(known.likely)
 
 
-def _awaits_checks(tx: Tx, team_id: str, first: KnownRegression, now: datetime) -> bool:
-    if now >= first.found_at + PATIENCE:
+def _awaits_checks(tx: Tx, team_id: str, group: Group, until: datetime, now: datetime) -> bool:
+    """Return whether further checks of a team are running, or are due before the event may wait no longer."""
+    if now >= until:
         return False
-    if first.is_from_schedule:
+    if any(one.is_from_schedule for found in group.values() for one in found):
         periods = [
             msgspec.convert(stored, Period) for team, _, stored in observation_store.periods(tx) if team == team_id
         ]
-        if any(one.due_at < first.found_at + PATIENCE for one in periods):
+        if any(one.due_at < until for one in periods):
             return True
     return any(one.team_id == team_id and one.mode == "dry-run" for one in observation_store.open_orders(tx))
-
-
-def _joins(one: KnownRegression, first: KnownRegression) -> bool:
-    """Return whether a symptom belongs into the event on that of another target."""
-    if one.is_regression != first.is_regression or _is_error_line(one) != _is_error_line(first):
-        return False
-    if _is_error_line(one):
-        return one.run_id == first.run_id
-    # Suspicions count as one cause, since an outage elsewhere may hit many targets at once.
-    return not one.is_regression or one.is_covered_by(first)
-
-
-def _emit(
-    tx: Tx,
-    team_id: str,
-    group: Mapping[Place, KnownRegression],
-    histories: Mapping[Place, FailureHistory],
-    now: datetime,
-) -> None:
-    place, first = next(iter(group.items()))
-    own, scope, key = histories[place], place[0], target_key.parse(place[1])
-    detail = Detail(
-        count=len(group),
-        names=[histories[one].name for one in group][:NAMED],
-        packages=[" ".join(version) for version in first.likely],
-        story=story.of_regression(tx, team_id, place, own, first),
-        level="regression" if first.is_regression else "suspicion",
-    )
-    guest = None if key.is_host else proxmox_store.known_guest(tx, scope, int(key.vmid))
-    about = f"node/{own.name.partition('.')[0]}" if key.is_host else key.resource
-    event = fleet_events.Change(KIND, about, guest.id if guest else "", own.name, detail=msgspec.to_builtins(detail))
-    clusters = proxmox_store.cluster_names(tx, {scope})
-    where = fleet_events.Place(team_id, scope, scope if clusters else None, clusters.get(scope, ""))
-    fleet_events.emit(tx, where, [event], now)

@@ -10,7 +10,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import regressions
-from nanny_ops.control.patching.observation import news, unwatched
+from nanny_ops.control.patching.observation import news, searches, unwatched
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation.period import FIRST_DAY, RETRY_AFTER, Period
 from nanny_ops.control.patching.spec import PatchSpec
@@ -60,7 +60,8 @@ def _after_check(tx: Tx, order: StoredOrder, report: PatchReport | None, now: da
     place = status_update.place(tx, order)
     unwatched.record(tx, place, report.regression_check)
     found = observation_period.of(patch_status_store.find(tx, *place))
-    if found is not None and not found.is_asked:
+    # The result of a check during a search is not stored, so that check does not replace the one that is due.
+    if found is not None and not found.is_asked and place not in searches.running(tx, order.team_id):
         observation_period.put(tx, place, found.after_check(now))
     # The health check after a bake time may yet fail its target, which has a message of its own.
     if report.regression_check.regressions and not order.request_as(PatchSpec).verifies:

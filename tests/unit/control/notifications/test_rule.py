@@ -1,10 +1,13 @@
 """Which events each rule selects."""
 
+from dataclasses import replace
+
 import pytest
 
 from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.events.fleet_events import KINDS
 from nanny_ops.control.notifications import rule
+from nanny_ops.control.notifications.store import Target
 from nanny_ops.protocol.text.clock import EPOCH
 from tests.unit.control.notifications.conftest import Site
 
@@ -43,3 +46,16 @@ def test_earlier_foreign_and_filtered_events_are_left_out(site: Site) -> None:
 def test_the_rules_name_kinds_that_exist() -> None:
     assert {*rule.RECOVERIES, *rule.RECOVERIES.values()} <= KINDS.keys()
     assert all(any(kind.endswith(ending) for kind in KINDS) for ending in rule.FAILURES + rule.WARNINGS)
+
+
+@pytest.mark.parametrize("events", [["regression.found"], ["regression"]])
+@pytest.mark.parametrize(
+    ("kind", "address", "is_sent"), [("apprise", "mail", True), ("apprise", "JSON", False), ("webhook", "", False)]
+)
+def test_a_subscription_to_regressions_includes_other_failures_only_for_a_person(
+    site: Site, events: list[str], kind: str, address: str, is_sent: bool
+) -> None:
+    target = Target("t", "team", "me", kind, address, rules=["failures"], events=events)
+    record = {"kind": "failure.found", "detail": {"is_urgent": False}}
+    assert site.database.read_now(lambda tx: rule.wants(tx, target, record)) == is_sent
+    assert site.database.read_now(lambda tx: rule.wants(tx, replace(target, events=[]), record))

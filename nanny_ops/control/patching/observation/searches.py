@@ -1,0 +1,54 @@
+"""The searches for a faulty update, as far as checks and messages give way to them.
+
+A search ends a failure and brings it back on purpose, restarts services, and reports its own result.
+"""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.downgrade import PARENT_KIND
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
+from nanny_ops.protocol.text.clock import parse_reported
+
+#: The number of a team's last downgrades and searches that are read.
+MAX_READ = 100
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Spec:
+    place: Place
+    search: bool = False
+
+
+@dataclass(frozen=True)
+class Search:
+    """The last search on a target; ``ended_at`` is None while it runs."""
+
+    began_at: datetime
+    ended_at: datetime | None
+
+    def explains(self, known: KnownRegression) -> bool:
+        """Return whether the search is running, or a failure has occurred only during the search."""
+        if self.ended_at is None:
+            return True
+        last_at = parse_reported(known.symptom.last_at) or known.last_seen_at
+        return self.began_at <= known.since and last_at < self.ended_at.replace(microsecond=0)
+
+
+def running(tx: Tx, team_id: str) -> set[Place]:
+    """Return the targets of a team on which a search runs."""
+    specs = [order.request_as(_Spec) for order in order_store.open_of_kind(tx, team_id, PARENT_KIND)]
+    return {spec.place for spec in specs if spec.search}
+
+
+def last(tx: Tx, team_id: str) -> dict[Place, Search]:
+    """Return the last search on each target of a team that has had one lately."""
+    recent = reversed(order_store.last_of_kind(tx, team_id, PARENT_KIND, MAX_READ))
+    return {
+        spec.place: Search(order.created_at, order.finished_at)
+        for order in (*recent, *order_store.open_of_kind(tx, team_id, PARENT_KIND))
+        if (spec := order.request_as(_Spec)).search
+    }
