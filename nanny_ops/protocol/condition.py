@@ -11,7 +11,7 @@ from nanny_ops.protocol.verdict import NAMED, Breakage
 
 #: ``works``: no patch has left it broken, whether it runs or not. ``needs_repair``: it has lost a function.
 #: ``given_up``: it works, but schedules leave it out, since each patch was rolled back. ``unknown``: no check has shown
-#: how a patch has left it. ``regressed``: its patch had passed, and a later check has found that something fails.
+#: how a patch has left it. ``regressed``: a later check has found a failure, and an update is known to be the cause.
 ConditionState = Literal["works", "needs_repair", "given_up", "unknown", "regressed"]
 WORDS: dict[ConditionState, str] = {
     "works": "no known fault",
@@ -29,6 +29,8 @@ class Condition:
     state: ConditionState
     #: In UTC; null if it works, and nothing is left of an earlier failure.
     since: str | None = None
+    #: With the state ``works``: whether a check after a patch has found a failure whose cause is not known.
+    has_failure: bool = False
 
     @property
     def needs_attention(self) -> bool:
@@ -48,7 +50,7 @@ class Condition:
     @property
     def words(self) -> str:
         """Return its state for people."""
-        return WORDS.get(self.state, self.state)
+        return "has a failure" if self.has_failure else WORDS.get(self.state, self.state)
 
     def needed_repair_at(self, at: str | None) -> bool:
         """Return whether the target needs repair, and already did at a time in UTC; None stands for now."""

@@ -58,5 +58,5 @@ class FleetOverview:
     history: str = ""
     #: How many of the failed ``orders`` are patches that were rolled back, as the tries of a good night are.
     rolled_back: int = 0
-    #: A line for each guest or host with a new symptom since a patch for which no update is blamed.
+    #: A line for each failure since a patch that has no known cause and is not urgent.
     weak_symptoms: list[str] = field(default_factory=list)

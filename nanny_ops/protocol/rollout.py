@@ -246,6 +246,8 @@ class PlannedTarget:
     needs_repair: bool = False
     #: Whether a regression check has found that something fails since an earlier patch; it is patched all the same.
     has_regression: bool = False
+    #: Whether a regression check has found a failure, with or without a known cause.
+    has_failure: bool = False
     #: Whether it is left out for its ``doubt``, unless that has ended by its turn.
     is_left_out: bool = False
     #: What its last check has warned of in its updates, such as the new major version of a runtime, and what

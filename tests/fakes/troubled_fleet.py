@@ -14,7 +14,7 @@ from nanny_ops.control.patching.failure.search.state import MAX_FAILURES
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.protocol.patch import PatchRequest, ResultMetadata
 from nanny_ops.protocol.patch_report import PatchReport, SavedEvidence, Watch
-from nanny_ops.protocol.regression import Regression, RegressionCheck, SuspectedUpdate
+from nanny_ops.protocol.regression import CRASHED, Regression, RegressionCheck, SuspectedUpdate
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.packaged_fleet import SERVICE, Guest, PackagedFleet
 from tests.fakes.simulated_fleet import Job
@@ -55,7 +55,7 @@ class TroubledFleet(PackagedFleet):
         self.next_state = "works"
 
     def symptom(self, name: str, *packages: str, **fields: Any) -> Regression:
-        """Return a job that fails since the last patch of a guest, and that uses these packages."""
+        """Return a job that crashes since the last patch of a guest. A single package is the cause, as its own."""
         patch = [job.order.id for job in self.jobs if (job.kind, job.machine.name) == ("apply", name)][-1]
         has = self.guests[name].has
         found = Regression(
@@ -69,6 +69,7 @@ class TroubledFleet(PackagedFleet):
             before="It had succeeded 7 times.",
             quote=LOG_LINE,
             is_defect=False,
+            how_ended=CRASHED,
             suspects=[
                 SuspectedUpdate(name=one, source=one, version=str(has[one]), why="unit", patch_id=patch)
                 for one in packages

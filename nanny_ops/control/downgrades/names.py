@@ -102,7 +102,8 @@ def _of_other_version(tx: Tx, machine: Machine, name: str, version: str, present
         return [] if was_downgraded else [f"{start} {machine.name} has {name}={max(present)}."]
     text = f"{start} {_how_to_name(name, replaced)}"
     if not was_downgraded:
-        raise Conflict(text, package=name, refusal="old_version")
+        nothing_to_do = f"If {version} is the faulty version, there is nothing to do: it is no longer installed."
+        raise Conflict(f"{text} {nothing_to_do}", package=name, refusal="old_version")
     return [text]
 
 

@@ -148,7 +148,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     own, path = today.condition, f"/console/orders/{told.order_id}"
     state = State(
         machine=machine,
-        tone="warn" if today.has_suspicion else "bad",
+        tone="warn" if today.is_urgent else "bad",
         title=f"{machine.name}: {own.words}"
         if own.state in {"given_up", "unknown"}
         else f"{machine.name} {today.words}",
@@ -164,7 +164,7 @@ def _of_story(machine: Machine, today: TargetStory, told: Story, last: State | N
     if last.path == path and own.may_be_broken:  # it has the same story, and adds what else that run has found
         return replace(last, tone="bad", title=state.title, causes=state.causes, condition=own)
     # The failure of a later patch is another matter.
-    if (own.state == "regressed" or today.has_suspicion) and last.tone == "bad":
+    if (own.state == "regressed" or today.is_urgent) and last.tone == "bad":
         state = replace(
             state,
             tone="bad",

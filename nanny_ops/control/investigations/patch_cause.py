@@ -30,10 +30,10 @@ def with_story(tx: Tx, order: StoredOrder, diagnosis: Diagnosis) -> Diagnosis:
         return diagnosis
     cause = _cause(target.words, target.story)
     is_cause = target.condition.state == "needs_repair"
-    if target.has_likely_update and _is_about_other_trouble(diagnosis):
+    if target.condition.state == "regressed" and _is_about_other_trouble(diagnosis):
         cause = replace(cause, plan=[PlanStep(text=_ANOTHER_MATTER, is_aside=True)])
-    elif target.has_likely_update:
-        is_cause = not target.has_suspicion
+    elif target.condition.state == "regressed":
+        is_cause = True
     if not is_cause:
         return replace(diagnosis, leads=[replace(cause, confidence="Low"), *diagnosis.leads])
     others, plan = statement(diagnosis), target.story.next_step

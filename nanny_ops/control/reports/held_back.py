@@ -140,7 +140,7 @@ def _of_rollout(tx: Tx, subject: Subject, request: RolloutRequest) -> HeldItems:
     for target in targets:
         own, packages = suspects.of(target.place), pending[target.scope].get(target.target, [])
         today = stories.get(target.place, story.SOUND)
-        if request.by_hand and not (today.condition.has_fault or today.has_suspicion or own.undone):
+        if request.by_hand and not (today.condition.has_fault or today.is_urgent or own.undone):
             continue  # its own line names what it has left
         if request.policy.security_only:  # it would not install the others anyway
             packages = [item for item in packages if item.security]
@@ -189,7 +189,7 @@ def _of_maintenance(tx: Tx, maintenance: StoredOrder) -> HeldItems:
 
 
 def _regression(name: str, today: TargetStory) -> ReportItem | None:
-    if today.story and (today.condition.state == "regressed" or today.has_suspicion):
+    if today.story and (today.condition.state == "regressed" or today.is_urgent):
         return replace(_of_story(name, today.words, today.story), tone="warn", headlines=1)
     return None
 

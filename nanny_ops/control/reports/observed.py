@@ -1,4 +1,4 @@
-"""What a report says of regression checks: which targets get them, their notes, and what could not be read."""
+"""What a report says of regression checks: which targets get them, the minor failures, and what could not be read."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
@@ -8,7 +8,7 @@ from nanny_ops.control.patching.failure import story
 from nanny_ops.control.patching.store import observation_store
 from nanny_ops.control.reports import notes
 from nanny_ops.protocol.report import ReportItem, ReportTarget
-from nanny_ops.protocol.text.plural import first_of
+from nanny_ops.protocol.text.plural import counted, first_of
 
 
 def marked(tx: Tx, team_id: str, targets: Sequence[ReportTarget]) -> list[ReportTarget]:
@@ -32,11 +32,11 @@ def _observed(target: ReportTarget, unwatched: list[str]) -> ReportTarget:
 
 
 def weak_symptoms(tx: Tx, team_id: str) -> Iterator[ReportItem]:
-    """Yield an item for each of the first few targets with a note."""
+    """Yield an item for each of the first few failures that need no attention."""
     lines = story.weak_symptoms(tx, [team_id])
-    yield from (ReportItem(name=f"Not put down to an update, on {line}") for line in lines[: notes.NAMED])
+    yield from (ReportItem(name=f"Failure on {line}") for line in lines[: notes.NAMED])
     if others := lines[notes.NAMED :]:
-        yield ReportItem(name=f"'nanny-ops status' has the new errors of {len(others):,} more")
+        yield ReportItem(name=f"'nanny-ops status' lists {counted(len(others), 'further failure')}")
 
 
 def unread(tx: Tx, team_id: str) -> Iterator[ReportItem]:

@@ -118,6 +118,7 @@ class Planner:
             doubt=self._doubt(machine, known) if policy.mode == "apply" else "",
             needs_repair=condition.of(self._suspects.of(place)).may_be_broken,
             has_regression=self._suspects.of(place).regression is not None,
+            has_failure=self._suspects.of(place).first_symptom is not None,
             is_left_out=policy.mode == "apply" and bool(self._gate.refusal(machine)),
             cautions=[
                 *self._as_storage_server(machine),

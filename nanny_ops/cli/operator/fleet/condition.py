@@ -19,7 +19,7 @@ def cell(row: Mapping[str, Any]) -> str:
     if not row.get("story"):
         return ""
     condition, _ = _read(row)
-    return condition.words if condition.needs_attention else ""
+    return condition.words if condition.needs_attention or condition.has_failure else ""
 
 
 def note(row: Mapping[str, Any]) -> str:
@@ -27,7 +27,9 @@ def note(row: Mapping[str, Any]) -> str:
     if not row.get("story"):
         return ""
     condition, story = _read(row)
-    return f"{condition.words.capitalize()}: {story.gist()}" if condition.needs_attention else ""
+    return (
+        f"{condition.words.capitalize()}: {story.gist()}" if condition.needs_attention or condition.has_failure else ""
+    )
 
 
 def fields(row: Mapping[str, Any]) -> dict[str, str]:
@@ -48,5 +50,6 @@ def _read(row: Mapping[str, Any]) -> tuple["Condition", "Story"]:
     from nanny_ops.protocol.condition import Condition, Story  # a list of sound guests loads no records of patches
 
     # The state is not validated, since a later control plane may have further ones.
-    condition = Condition(state=row["condition"]["state"], since=row["condition"]["since"])
+    sent = row["condition"]
+    condition = Condition(state=sent["state"], since=sent["since"], has_failure=sent.get("has_failure", False))
     return condition, msgspec.convert(row["story"] or {}, Story)

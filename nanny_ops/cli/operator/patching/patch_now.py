@@ -29,8 +29,6 @@ from nanny_ops.cli.terminal import exit_code as exit_codes
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, print_lines, printable, shortened, show, show_one, warn
 from nanny_ops.client import Client
-from nanny_ops.diagnosis import blame_words
-from nanny_ops.diagnosis.blame import judge
 from nanny_ops.errors import Conflict, NannyError, SettingsError, ValidationFailed
 from nanny_ops.protocol.logic import careful, plan_words
 from nanny_ops.protocol.operation import GOOD
@@ -379,7 +377,7 @@ def _report(
             if one.condition and one.condition.state == "regressed":
                 warn(f"{one.name} {one.condition.words}; 'nanny-ops status' says what fails.")
             if order and order.report and order.report.regression_check:
-                print_lines(_lesser_findings(order.report.regression_check), err=True)
+                print_lines(_findings(one, order.report.regression_check), err=True)
     elif len(targets) == 1:
         show_one(rows[0], as_json=True)
     else:
@@ -387,18 +385,14 @@ def _report(
     return max(_worst_code(one, order, manner.fail_on) for one, order in results)
 
 
-def _lesser_findings(check: RegressionCheck) -> list[str]:
-    """Return the first suspicion and the first note of a check, the end of a regression, and the unwatched parts."""
-    first = {judge(one).level: one for one in reversed(check.regressions) if one.state == FAILS}
+def _findings(target: RolloutTarget, check: RegressionCheck) -> list[str]:
+    """Return the failures without a known cause, or that all failures have ended, and the unwatched parts."""
     lines = []
-    if "regression" not in first:
-        if "suspicion" in first:
-            lines.append(f"It may have a regression: {blame_words.line(first['suspicion'])}")
-        if "note" in first:
-            lines.append(f"Not put down to an update: {blame_words.line(first['note'])}")
-    announced = [one for one in check.regressions if judge(one).level != "note"]
-    if announced and not any(one.is_open for one in announced):
-        lines.append("The symptom of its regression has ended.")
+    if target.condition and target.condition.has_failure:
+        failing = [one.text for one in check.regressions if one.state == FAILS]
+        lines += [*failing[:3], f"{target.name} {target.condition.words}; 'nanny-ops status' lists it."]
+    elif check.regressions and not any(one.is_open for one in check.regressions):
+        lines.append("The failure that an earlier check found has ended.")
     return [*lines, *check.unwatched]
 
 
@@ -406,11 +400,14 @@ def _repairs(plan: RolloutPlan, ended: list[RolloutTarget], *, accepts_loss: boo
     """Return what has become of each target that needed repair before this patch."""
     damaged = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.needs_repair}
     regressed = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.has_regression}
+    failing = {(one.target, one.name) for ring in plan.rings for one in ring.targets if one.has_failure}
     lines = []
     for target in ended:
         if (target.target, target.name) not in damaged:
             if accepts_loss and (target.target, target.name) in regressed:
                 lines.append(f"The regression of {target.name} is accepted.")
+            elif accepts_loss and (target.target, target.name) in failing:
+                lines.append(f"The failure of {target.name} is accepted.")
             elif accepts_loss:
                 lines.append(f"{target.name} had no loss to accept.")
         elif accepts_loss:

@@ -1,7 +1,7 @@
 """The downgrade that the story of a target offers; ``downgrade_story`` has the words after one."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -15,12 +15,11 @@ from nanny_ops.control.patching import hold, image
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import downgrade_search, recent_updates
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
+from nanny_ops.control.patching.failure.known_regression import CRASH, KnownRegression
 from nanny_ops.control.patching.store import hold_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.control.support.validators import is_package
-from nanny_ops.diagnosis import foreign_words
-from nanny_ops.diagnosis.blame import judge
+from nanny_ops.diagnosis import failure_cause, foreign_words
 from nanny_ops.protocol import downgrade, updater
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.exclusion import TAG
@@ -29,11 +28,9 @@ from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.regression import FAILS, Regression
 from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
-#: The signal of a crash. Its node closes that when the suspect goes, since no success can show its end.
-CRASH = "process"
 VENDOR_RISK = "With --allow-vendor the older version may damage that data, so it needs a new snapshot or backup."
-#: The suspects outside a search that get a command of their own.
-MAX_BY_NAME = 2
+FOREIGN = "installed outside nanny-ops"
+ALL_TRIED = "A search has shown that downgrading the recent updates does not end the failure."
 
 
 @dataclass(frozen=True)
@@ -44,6 +41,8 @@ class Offer:
     command: str = ""
     #: After a downgrade, the sentence with which the story begins; the text is then its only next step.
     state: str = ""
+    #: Why there is no offer, as a sentence.
+    obstacle: str = ""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -81,21 +80,18 @@ def is_plain_name(name: str) -> bool:
 
 
 def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    """Return the offer for an open regression."""
-    blame = judge(known.symptom)
-    own = Offer() if blame.is_foreign else _for_own_updates(tx, place, named, known)
-    if blame.first_foreign is None:
-        return own
-    # Its command is for the target's own shell, and so is not that of the offer.
-    by_hand = foreign_words.way_back(blame.first_foreign)
-    texts = [by_hand, own.text] if blame.suspects[0].foreign else [own.text, by_hand]
-    return Offer(" ".join(texts).strip(), own.command)
-
-
-def _for_own_updates(tx: Tx, place: Place, named: str, known: KnownRegression) -> Offer:
-    likely = [one.name for one in judge(known.symptom).likely if one.is_installed]
-    suspects = [one.name for one in judge(known.symptom).suspects if one.is_installed and not one.foreign]
-    return of(tx, place, named, likely, known.since, suspects)
+    """Return the downgrade of a failure's cause; without a cause the search, or else an investigation."""
+    cause = [one for one in known.cause.updates if one.is_installed] if known.cause else []
+    if cause and cause[0].foreign:
+        return Offer(foreign_words.way_back(cause[0]))  # its command is for the target's own shell
+    used = [one for one in known.symptom.suspects if one.is_installed]
+    own = [one.name for one in failure_cause.own_updates(known.symptom) if one.is_installed]
+    others = {one.source or one.name: FOREIGN for one in used if one.foreign}
+    others |= {name: downgrade_search.NO_DOWNGRADE for name in own if updater.is_application(name)}
+    found = of(tx, place, named, [one.name for one in cause], known.since, own, others)
+    if not found.obstacle:
+        return found
+    return Offer(f"{found.obstacle} To look for the cause, run 'nanny-ops investigate {named}'.")
 
 
 def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
@@ -107,12 +103,11 @@ def for_damage(tx: Tx, place: Place, named: str, own: FailureHistory) -> Offer:
 def ended(own: FailureHistory) -> str:
     """Return a sentence if a check has shown the end of a symptom after the downgrade of one of its suspects."""
     downgraded = set(own.downgraded).intersection(own.undone)
-    over = [one for one in own.regressions if not (one.symptom.is_open or (not one.is_regression))]
-    over = [one for one in over if one.symptom.signal != ERROR_LINE]  # its node closes that like a crash
-    if signals := {one.symptom.signal for one in over if downgraded.intersection(one.suspects)}:
-        return (
-            "No crash was seen since a downgrade." if CRASH in signals else "The symptom has ended after a downgrade."
-        )
+    over = [one for one in own.regressions if not one.symptom.is_open and downgraded.intersection(one.likely)]
+    if any(one.confirmed for one in over):
+        return "The symptom has ended after a downgrade."
+    if any(one.symptom.signal == CRASH for one in over):
+        return "No crash was seen since a downgrade."
     return "It needs no repair since a downgrade." if downgraded and own.restored_at >= own.undone_at else ""
 
 
@@ -123,61 +118,75 @@ def has_failed_since(symptom: Regression, changed_at: datetime) -> bool:
 
 
 def of(
-    tx: Tx, place: Place, named: str, likely: Sequence[str], since: datetime = EPOCH, suspects: Sequence[str] = ()
+    tx: Tx,
+    place: Place,
+    named: str,
+    likely: Sequence[str],
+    since: datetime = EPOCH,
+    own: Sequence[str] = (),
+    others: Mapping[str, str] | None = None,
 ) -> Offer:
-    """Return the offer for a symptom since some time; without ``likely`` packages that is the search."""
+    """Return the downgrade of the ``likely`` packages, and without any the search for a failure since some time.
+
+    ``own`` are the packages of the failing program. ``others`` are updates that no patch has saved, with the reason.
+    """
     status = patch_status_store.find(tx, *place)
-    record = recent_updates.record_of(status)
+    if status is None or not _is_allowed(tx, status):
+        return Offer(obstacle="The policy or the agent of its node allows no downgrade, so no search is possible.")
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     recent = [one for one in recent_updates.of(tx, status) if is_plain_name(one.source)]
-    if status is not None and any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
-        recent = [one for one in recent if not is_image(one.source)]
-    updates = [one for one in recent if record.tried.get(one.source, EPOCH) <= since]
-    if status is None or not updates or not _is_allowed(tx, status):
-        return Offer()
+    left_out = {name: why for name, why in (others or {}).items() if is_plain_name(name.removeprefix(updater.PREFIX))}
+    if any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
+        left_out |= {one.source: "the node's policy forbids that" for one in recent if is_image(one.source)}
+    tried = {source for source, at in recent_updates.record_of(status).tried.items() if at > since}
+    updates = [
+        one for one in recent if one.source not in tried and not (is_image(one.source) and one.source in left_out)
+    ]
     seen_at, key = status.tried_at or EPOCH, target_key.parse(status.target)
     target = _Target(named=named, is_host=key.is_host, is_excluded=has_exclusion(tx, status), seen_at=seen_at)
-    names = [*likely, *suspects]
-    suspected = list({one.source: one for name in names for one in updates if one.has(name)}.values())
-    scope = downgrade_search.scope([*suspected, *updates], _holds(tx, status, updates, seen_at), seen_at)
-    left_out = {one.source: scope.left_out[one.source] for one in suspected if one.source in scope.left_out}
-    known = [*recent, *(one.update for one in record.downgraded)]
-    plain = [name for name in names if is_plain_name(name.removeprefix(updater.PREFIX))]
-    unlisted = [name for name in plain if not downgrade.named(known, [name])]
-    left_out |= dict.fromkeys(unlisted, downgrade_search.NO_DOWNGRADE)
-    if likely and is_image(likely[0]) and likely[0] in unlisted:  # the search would only try innocent packages
-        return Offer()
-    if downgrade.named(suspected, likely):
-        found = _with_likely(target, suspected[0], scope.tried, left_out)
+    if causes := downgrade.named(updates, likely):
+        found = _of_suspect(causes[0], target)
+    elif likely and not downgrade.named(recent, likely) and is_image(likely[0]):
+        found = Offer(obstacle="The previous image is not saved, so it cannot be downgraded.")
+    elif updates:
+        found = _search(target, updates, _holds(tx, status, updates, seen_at), own, left_out)
     else:
-        found = _without_likely(target, suspected, scope.tried, left_out)
+        found = Offer(obstacle=ALL_TRIED if tried else _no_search(left_out))
     if target.is_excluded and found.command:
         return _joined(found, Offer("--ignore-exclusion changes the guest although an admin has excluded it."))
     return found
 
 
-def _with_likely(target: _Target, update: RecentUpdate, tried: Sequence[str], left_out: dict[str, str]) -> Offer:
-    own = _of_suspect(update, target)
-    if set(tried) <= {update.source} or is_image(update.source):
-        return own
-    search = f"If that update is not the cause, '{target.command('--search')}' tries the others."
-    others = {name: why for name, why in left_out.items() if name != update.source}
-    return _joined(own, Offer(search), Offer(downgrade_search.omission(others)))
-
-
-def _without_likely(
-    target: _Target, suspected: Sequence[RecentUpdate], tried: Sequence[str], left_out: dict[str, str]
+def _search(
+    target: _Target, updates: Sequence[RecentUpdate], holds: Sequence[str], own: Sequence[str], others: dict[str, str]
 ) -> Offer:
-    apart = [_of_suspect(one, target) for one in suspected if one.source in left_out]
-    by_name = [one for one in apart if one.command][:MAX_BY_NAME]
-    if left_out and not any(one.source in tried for one in suspected):  # a search would only try innocent updates
-        listing = f"No search can try {join_names(left_out)}; '{command(target.named)}' lists the recent updates."
-        return _joined(Offer(listing), *by_name)
-    if not tried:
-        return Offer()
-    line = target.command("--search")
-    search = Offer(f"To look for a faulty update and take it back with all data kept, run '{line}'.", line)
-    return _joined(search, Offer(downgrade_search.omission(left_out)), *by_name)
+    """Return the search. It includes vendors' releases if the failing program is one, or if nothing else is left."""
+    scope = downgrade_search.scope(updates, holds, target.seen_at)
+    # A host has no snapshot that would undo the damage to migrated data.
+    vendors = (
+        [] if target.is_host else [name for name in scope.left_out if _needs_only_consent(name, updates, holds, target)]
+    )
+    is_own = any(one.source in vendors for one in downgrade.named(updates, own))
+    with_vendors = is_own or (bool(vendors) and not scope.tried)
+    left_out = others | {name: why for name, why in scope.left_out.items() if not (with_vendors and name in vendors)}
+    if not (scope.tried or with_vendors):
+        return Offer(obstacle=_no_search(left_out))
+    line = target.command("--search", *(["--allow-vendor"] if with_vendors else []))
+    search = Offer(f"To test whether an update causes the failure, run '{line}'.", line)
+    risk = f"The update of {join_names(vendors)} may have migrated data. {VENDOR_RISK}"
+    return _joined(
+        search, Offer(risk if with_vendors else "It keeps all data."), Offer(downgrade_search.omission(left_out))
+    )
+
+
+def _needs_only_consent(source: str, updates: Sequence[RecentUpdate], holds: Sequence[str], target: _Target) -> bool:
+    is_held = any(downgrade_search.is_held(one, holds) for one in updates if one.source == source)
+    return not is_held and downgrade.refusal(source, updates, target.seen_at, allow_vendor=True) is None
+
+
+def _no_search(left_out: dict[str, str]) -> str:
+    listed = join_names(f"{name} ({why})" for name, why in left_out.items())
+    return f"No search is possible, because no recent update can be downgraded{f': {listed}' if listed else ''}."
 
 
 def _joined(*parts: Offer) -> Offer:

@@ -13,7 +13,6 @@ from nanny_ops.control.patching.failure.downgrade_offer import Offer
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.diagnosis.blame import judge
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.patch_report import StaleService
 from nanny_ops.protocol.regression import COUNTED, FAILS
@@ -27,10 +26,8 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
         return _not_in_effect(done, services, place, named)
     further = downgrade_offer.for_regression(tx, place, named, known)
     if not done:
-        if symptom.state == FAILS and any(
-            one.still_runs for one in judge(known.symptom).likely or judge(known.symptom).suspects
-        ):
-            state = f"A suspected update was replaced, but {symptom.service} has not been restarted since."
+        if symptom.state == FAILS and known.cause and any(one.still_runs for one in known.cause.updates):
+            state = f"The faulty update was replaced, but {symptom.service} has not been restarted since."
             return Offer(_restart_and_check([StaleService(name=symptom.service)], place, named), state=state)
         return further
     is_checked = known.last_seen_at >= done[-1].at and not any(one.waits_for for one in done)

@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.control.support.name_list import join_names
-from nanny_ops.diagnosis.blame_words import one_of
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.search import Proof
 from nanny_ops.protocol.updater import is_application, spelled_out
@@ -49,7 +48,7 @@ def charge(
         return f"was downgraded on {join_names([item.name for item in broken])}"
     regressed = [item for item in broken if item.regressions_by(version)]
     if regressed and not any(version in item.accused for item in broken):
-        return f"is suspected of a regression on {join_names([item.name for item in regressed])}"
+        return f"has caused a regression on {join_names([item.name for item in regressed])}"
     if names := [item.name for item in broken if version not in item.undone or version in item.accused]:
         predicate = "was in a failed patch of" if is_stored else "is suspected of having broken"
         return f"{predicate} {join_names(names)}"
@@ -113,7 +112,10 @@ def cause(versions: Iterable[Version], how: Proof) -> str:
 
 def guess(own: FailureHistory) -> str:
     """Return the sentence on the suspects of a broken target; empty if the evidence or a clone sets one apart."""
-    return one_of([source[0] for source in own.guesses]) if own.is_guessing else ""
+    if not own.is_guessing:
+        return ""
+    versions = describe(source[0] for source in own.guesses)
+    return f"It is one of these: {versions}." if own.guesses[1:] else f"If an update is the cause, it is {versions}."
 
 
 def describe(versions: Iterable[Version]) -> str:

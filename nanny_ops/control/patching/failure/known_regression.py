@@ -25,6 +25,8 @@ class KnownRegression:
     last_seen_at: datetime
     #: Whether the node that has the target now does not know it, as after a migration.
     is_out_of_sight: bool = False
+    #: The end of the target's last patch as of the last check; None if that is unknown.
+    patched_at: datetime | None = None
     #: The packages whose downgrade has ended the symptom.
     confirmed: list[SuspectedUpdate] = field(default_factory=list)
     #: The versions of its cause that are known to be no security fixes, and those that a user has released.
@@ -45,11 +47,14 @@ class KnownRegression:
 
     @property
     def cause(self) -> Cause | None:
-        """Return the confirmed update, or else the update with direct evidence that no downgrade has refuted."""
+        """Return the confirmed update, or else the update with direct evidence unless it also fails without that."""
         if self.confirmed:
             return Cause(self.confirmed, "confirmed")
         found = failure_cause.direct(self.symptom)
-        return None if found is None or all(one.is_cleared for one in found.updates) else found
+        if found is None or all(one.is_cleared for one in found.updates):
+            return None
+        is_in_use = any(one.is_installed or one.still_runs for one in found.updates)
+        return found if is_in_use or self.symptom.state != FAILS else None
 
     @property
     def is_regression(self) -> bool:

@@ -1,134 +1,115 @@
-"""The words for the regressions of a target, and for what else its regression checks have found."""
+"""The words for the failures that the regression checks of a target have found."""
 
 from collections.abc import Iterator, Sequence
 
-from nanny_ops.control.patching.failure import condition, held_versions
+from nanny_ops.control.patching.failure import held_versions
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression
-from nanny_ops.control.support.name_list import join_names
-from nanny_ops.diagnosis import blame_words
-from nanny_ops.diagnosis.blame import judge
+from nanny_ops.diagnosis import failure_cause, foreign_words
 from nanny_ops.protocol.condition import Story
-from nanny_ops.protocol.regression import FAILS, OF_THE_WEB, UNUSED, LaterChange, Regression
-from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.image_name import is_image, short
+from nanny_ops.protocol.regression import OF_THE_WEB, UNUSED, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.plural import counted
+from nanny_ops.protocol.text.shortening import shortened
+from nanny_ops.protocol.updater import is_application
 
-#: Further symptoms that a story names.
-NAMED = 3
+#: The further failures that a story lists, and the characters of a log line in such a list.
+NAMED, MAX_QUOTE = 3, 200
 #: Messages and reports turn this form into local time.
 _TIME = "%Y-%m-%d %H:%M UTC"
+_EVIDENCE = {
+    "crash": "The updated program crashes.",
+    "start": "The updated program does not start.",
+    "load": "A file of that update cannot be loaded.",
+    "confirmed": "An earlier downgrade of that version ended the failure.",
+}
 
 
 def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
-    """Return the story of one regression, with the others as notes; ``named`` stands for the target in a command."""
+    """Return the story of one failure, without its offer; ``named`` stands for the target in a command."""
     symptom = first.symptom
-    fault = "a fault" if first.is_regression else "a new error"
-    start = "It passed the health check after its patch, but now has"
-    if own.damage:
-        start = "It also has"
-    elif judge(first.symptom).is_foreign:
-        start = "It was patched without the health check of nanny-ops, and has"
-    summary = f"{start} {fault}, first seen {first.since:{_TIME}}."
+    summary = [f"The failure began at {first.since:{_TIME}}."]
+    if first.patched_at:
+        summary.append(f"{own.name} was last patched at {first.patched_at:{_TIME}}.")
+    is_foreign = any(one.foreign and one.patch_id == symptom.patch_id for one in symptom.suspects)
+    further = [one for one in own.regressions if one is not first and one.is_current and one.is_covered_by(first)]
+    by_hand = (
+        f"After a repair by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
+        f"To accept the failure and patch now, run 'nanny-ops patch {named} --accept-loss'."
+    )
     return Story(
-        order_id="" if judge(first.symptom).is_foreign else symptom.patch_id,
-        summary=summary,
-        symptom=_what(first),
+        order_id="" if is_foreign else symptom.patch_id,
+        summary=" ".join(summary),
+        symptom=f"{_what(symptom)} {symptom.before}".strip(),
         log_line=symptom.quote,
-        log_source=_log_source(symptom),
-        cause=" ".join(_cause(first)),
-        notes=notes(own, but=first),
-        outlook=" ".join(_outlook(own, first)),
-        next_step=(
-            f"If you repair it by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
-            f"If it is fine as it is, 'nanny-ops patch {named} --accept-loss' accepts the fault and patches it now."
-        ),
+        # A web server may log for any application behind it.
+        log_source="A log" if symptom.signal in OF_THE_WEB else symptom.service or symptom.subject,
+        cause=_cause(first),
+        notes=[*_own_update(first), *_further_symptoms(further)],
+        outlook=" ".join(_outlook(first)),
+        next_step=by_hand if first.is_regression else "",
     )
 
 
 def notes(own: FailureHistory, but: KnownRegression | None = None) -> list[str]:
-    """Return lines on the open regressions of a target, ``but`` for one, and on what its last check could not read."""
-    others = [one for one in _worth_telling(own) if one is not but]
-    lines = [_in_brief(one, but) for one in others[:NAMED]]
-    if others[NAMED:]:
-        lines.append(f"It has {counted(len(others) - NAMED, 'further symptom')}.")
-    if own.unread:
-        lines.append(f"Its last regression check was incomplete: {' '.join(own.unread)}")
-    return lines
+    """Return lines on the failures of a target, ``but`` for one, and on what its last check could not read."""
+    found = [f"Also: {text}" if but else text for text in lines([one for one in own.failures if one is not but])]
+    return [*found, f"Its last regression check was incomplete: {' '.join(own.unread)}"] if own.unread else found
 
 
-def first_note(own: FailureHistory) -> str:
-    """Return a line on the first symptom for which no update is blamed; empty without one."""
-    found = [one for one in _worth_telling(own) if (not one.is_regression)]
-    return blame_words.line(found[0].symptom) if found else ""
+def lines(failures: Sequence[KnownRegression]) -> list[str]:
+    """Return one line for each of the first few failures, and one with the number of the others."""
+    more = [f"{counted(len(failures) - NAMED, 'further failure')}."] if failures[NAMED:] else []
+    return [*map(_line, failures[:NAMED]), *more]
 
 
-def _worth_telling(own: FailureHistory) -> list[KnownRegression]:
-    """Return the open symptoms, error lines last; the lesser ones of a service with a regression add nothing."""
-    failing = {one.symptom.service for one in own.regressions if one.symptom.is_open and one.is_regression} - {""}
-    current = [one for one in own.regressions if one.is_current]
-    found = [
-        one
-        for one in current
-        if one.is_regression or (one.symptom.state == FAILS and one.symptom.service not in failing)
-    ]
-    failures = [one for one in found if one.symptom.signal != ERROR_LINE]
-    quoted = {one.symptom.quote for one in failures}
-    return [*failures, *(one for one in found if one.symptom.signal == ERROR_LINE and one.symptom.quote not in quoted)]
+def _line(known: KnownRegression) -> str:
+    quote = f"Log: {shortened(known.symptom.quote, MAX_QUOTE)}" if known.symptom.quote else ""
+    parts = (_what(known.symptom), f"It began at {known.since:{_TIME}}.", _cause(known), quote)
+    return " ".join(filter(None, parts))
 
 
-def _log_source(symptom: Regression) -> str:
-    """Return who has written the quoted line; for a web server, that may be any application behind it."""
-    if symptom.signal in OF_THE_WEB:
-        return "A log"
-    return symptom.service or symptom.subject
+def _what(symptom: Regression) -> str:
+    return symptom.text or f"{symptom.subject} fails."
 
 
-def _what(known: KnownRegression) -> str:
-    symptom = known.symptom
-    return f"{symptom.text or f'{symptom.subject} fails.'} {symptom.before}".strip()
+def _further_symptoms(found: Sequence[KnownRegression]) -> list[str]:
+    """Return one line on the other symptoms of a failure; its error lines add nothing to the quoted line."""
+    texts = [_what(one.symptom) for one in found if one.symptom.signal != ERROR_LINE]
+    return [f"Further symptoms: {' '.join(texts[:NAMED])}"] if texts else []
 
 
-def _in_brief(known: KnownRegression, told: KnownRegression | None) -> str:
-    """Return one line, without what it shares with the regression that is ``told`` in full."""
-    label = "Not put down to an update" if (not known.is_regression) else "Also"
-    parts = [f"{label}, since {known.since:{_TIME}}: {_what(known)}"]
-    if told is None or not known.suspects or (known.likely or known.suspects) != (told.likely or told.suspects):
-        parts.append(blame_words.cause(judge(known.symptom)))
-    if known.symptom.quote and (told is None or known.symptom.quote != told.symptom.quote):
-        parts.append(f"Its log: {known.symptom.quote}")
-    return " ".join(parts)
+def _cause(known: KnownRegression) -> str:
+    if (cause := known.cause) is None:
+        return ""
+    first = cause.updates[0]
+    sentences = [f"The cause is {held_versions.describe(known.likely[:1])}.", _EVIDENCE[cause.evidence]]
+    return " ".join([*sentences, *_installer(first)])
 
 
-def _cause(known: KnownRegression) -> Iterator[str]:
-    symptom = known.symptom
-    yield blame_words.cause(judge(known.symptom))
-    if symptom.later_changes:
-        yield f"Changed after the patch, and not by nanny-ops: {_changes(symptom.later_changes)}."
+def _own_update(known: KnownRegression) -> list[str]:
+    """Return a line if a failure has no known cause, and the failing program itself was updated."""
+    first = next((one for one in failure_cause.own_updates(known.symptom) if one.is_installed), None)
+    if first is None or known.is_regression:
+        return []
+    kind = "image" if is_image(first.name) else "application" if is_application(first.name) else "package"
+    name = first.name if kind == "package" else first.name.partition(":")[2]
+    version = f" to {short(first.version)}" if first.version else ""
+    return [" ".join([f"Its own {kind} {name} was updated{version}.", *_installer(first)])]
 
 
-def _changes(changes: Sequence[LaterChange]) -> str:
-    names = []
-    for change in changes:
-        at = parse_reported(change.at)
-        name = f"the stop of {change.name}" if change.kind == "stop" else change.name
-        names.append(f"{name} ({at:{_TIME}})" if at else name)
-    return join_names(names)
+def _installer(update: SuspectedUpdate) -> list[str]:
+    return [foreign_words.installation(update.name, update.foreign)] if update.foreign else []
 
 
-def _outlook(own: FailureHistory, known: KnownRegression) -> Iterator[str]:
+def _outlook(known: KnownRegression) -> Iterator[str]:
     if known.is_out_of_sight:
-        yield f"Its node no longer knows this symptom, which a check has last seen at {known.last_seen_at:{_TIME}}."
+        yield f"The node no longer monitors this failure, which was last seen at {known.last_seen_at:{_TIME}}."
     elif known.symptom.state == UNUSED:
-        yield "At the last check, no client or job had used that function since the suspect was replaced."
+        yield "No client or job has used that function since the updates were changed."
     if lasting := [version for version in known.held if version not in known.held_once]:
-        yield f"Meanwhile, other guests and hosts do not get {held_versions.describe(lasting)}."
+        yield f"Other guests and hosts do not get {held_versions.describe(lasting)}."
     if known.held_once:
-        versions = held_versions.describe(known.held_once)
-        proof = "" if judge(known.symptom).is_foreign else ", unless a downgrade proves it faulty"
-        yield f"Other guests and hosts skip {versions} for one run only{proof}."
-    if not known.is_regression:
-        yield "This symptom holds no update back."
-    if condition.needs_repair_check(own) or condition.is_given_up(own):
+        yield f"Other guests and hosts skip {held_versions.describe(known.held_once)} for one run only."
+    if known.is_regression:
         yield "Nothing is downgraded automatically."
-    else:
-        yield "Nothing is downgraded automatically, and it still gets its patches."

@@ -9,6 +9,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import (
@@ -21,6 +22,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.image_name import is_image
@@ -50,13 +52,13 @@ def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) ->
         return
     own = failure_history.of_target(tx, order)
     known = {one.symptom.key: one for one in own.regressions}
-    found = []
+    found, patched_at = [], _patched_at(tx, order) if check.regressions else None
     for symptom in {one.key: one for one in check.regressions}.values():
         earlier = known.pop(symptom.key, None)
         if earlier is not None or symptom.is_open:
             new = _after_downgrade(tx, order, _followed(tx, order, own, earlier, symptom, now))
             new = replace(new, run_id=_run_of(tx, order, symptom) or new.run_id, is_of_damage=_is_of_damage(own, new))
-            found.append(replace(new, ordinary=_ordinary(tx, order, new)))
+            found.append(replace(new, ordinary=_ordinary(tx, order, new), patched_at=patched_at or new.patched_at))
     if check.patch_ids or not check.unread:
         found += [replace(one, is_out_of_sight=True) for one in known.values() if one.is_regression or one.announced_at]
     else:
@@ -125,6 +127,12 @@ def _is_searched(tx: Tx, check: StoredOrder) -> bool:
     search_id = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).search_id
     search = order_store.find(tx, search_id) if search_id else None
     return search is not None and (search.finished_at is None or search.finished_at > check.created_at)
+
+
+def _patched_at(tx: Tx, check: StoredOrder) -> datetime | None:
+    asked = check.request_as(PatchSpec).regression_check
+    patch = order_store.find(tx, asked.patch_id) if asked else None
+    return None if patch is None or patch_downgrade.is_downgrade(patch) else patch.finished_at
 
 
 def _followed(
@@ -225,7 +233,7 @@ def _needed_by_fixes(held: Collection[Version], remaining: Sequence[RemainingPac
 
 
 def _ordinary(tx: Tx, check: StoredOrder, known: KnownRegression) -> list[Version]:
-    """Return the versions of a cause that their patches have rated as no security fixes; an unrated one may be a fix."""
+    """Return the versions of a cause that are rated as no security fixes; an unrated version may be a fix."""
     if not known.held or known.confirmed:
         return []
     ids = {one.patch_id or known.symptom.patch_id for one in known.symptom.suspects}

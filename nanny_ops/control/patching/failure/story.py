@@ -49,24 +49,22 @@ class TargetStory:
     failed_at: datetime = EPOCH
     #: What its last regression check could not read.
     unread: str = ""
-    #: A line on a symptom for which no update is blamed.
-    note: str = ""
-    #: Whether its story is that of a suspicion, with which it still counts as working.
-    has_suspicion: bool = False
-    #: Whether evidence sets one update apart as the cause of its regression or suspicion.
-    has_likely_update: bool = False
+    #: A line for each failure that is not listed as needing attention.
+    minor_failures: list[str] = field(default_factory=list)
+    #: Whether its story is that of an outage or of an admin's failing check, for which no cause is known.
+    is_urgent: bool = False
     #: The part of its next step that is about a downgrade.
     offer: downgrade_offer.Offer = field(default_factory=downgrade_offer.Offer)
 
     @property
     def needs_attention(self) -> bool:
         """Return whether an admin should read its story."""
-        return self.condition.needs_attention or self.has_suspicion
+        return self.condition.needs_attention or self.is_urgent
 
     @property
     def words(self) -> str:
         """Return its state for people."""
-        return "may have a regression" if self.has_suspicion else self.condition.words
+        return self.condition.words
 
 
 #: A target of which no failure is known.
@@ -115,8 +113,9 @@ def unread(tx: Tx, teams: Collection[str]) -> dict[str, str]:
 
 
 def weak_symptoms(tx: Tx, teams: Collection[str]) -> list[str]:
-    """Return a line for each target that has a symptom for which no update is blamed."""
-    return sorted(f"{one.name}: {one.note}" for one in by_id(tx, teams).values() if one.note)
+    """Return a line for each failure that has no known cause and is not urgent."""
+    targets = sorted(by_id(tx, teams).values(), key=lambda one: one.name)
+    return [f"{one.name}: {line}" for one in targets for line in one.minor_failures]
 
 
 def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
@@ -136,7 +135,7 @@ def of_verdict(order_id: str, verdict: TargetVerdict) -> Story:
 
 
 def of_regression(tx: Tx, team_id: str, place: Place, own: FailureHistory, first: KnownRegression) -> Story:
-    """Return the story of one of a target's regressions."""
+    """Return the story of one failure of a target, with or without a cause."""
     named = naming.of_target(tx, team_id, place, own.name)
     return _with_offer(regression_story.of(own, first, named), downgrade_story.for_regression(tx, place, named, first))
 
@@ -164,44 +163,48 @@ def _of_histories(tx: Tx, team_id: str, histories: Mapping[Place, FailureHistory
             continue
         named = naming.of_target(tx, team_id, place, own.name)
         held = _with_proofs(own, suspects.own_held(place)) if suspects else []
-        offer = downgrade_offer.Offer()
-        story: Story | None
-        if own.damage is not None and own.damage.has_outlasted_rollback:
-            story = _of_loss(own, own.damage, held, named)
-        elif own.damage is not None:
-            story = _of_damage(own, own.damage, held, ways[place], place[1], named)
-            if not (ways[place].is_taken or own.damage.is_only_doubt):
-                offer = downgrade_story.for_damage(tx, place, named, own)
-                story = _with_offer(story, offer)
-        elif own.loss is not None:
-            story = _of_loss(own, own.loss, held, named)
-        elif (first := own.regression if own.is_half_installed else own.first_symptom) and not own.is_hopeless:
-            offer = downgrade_story.for_regression(tx, place, named, first)
-            found[place] = TargetStory(
-                name=own.name,
-                condition=condition.of(own),
-                story=replace(_with_offer(regression_story.of(own, first, named), offer), held=held),
-                offer=offer,
-                failed_at=max(one.found_at for one in own.regressions if one.is_current),
-                has_suspicion=not first.is_regression,
-                has_likely_update=bool(first.likely),
-            )
-            continue
-        else:
-            story = _of_working(own, held, named)
-        if notes := regression_story.notes(own):
-            story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
-        failed_at = own.lost_at if own.loss and not own.damage else own.broken_at
-        found[place] = TargetStory(
-            name=own.name,
-            condition=condition.of(own),
-            story=story,
-            offer=offer,
-            failed_at=failed_at,
-            unread=" ".join(own.unread),
-            note=regression_story.first_note(own),
-        )
+        found[place] = _of_history(tx, place, own, named, held, ways.get(place))
     return found
+
+
+def _of_history(
+    tx: Tx, place: Place, own: FailureHistory, named: str, held: list[HeldVersion], way: WayBack | None
+) -> TargetStory:
+    told = TargetStory(name=own.name, condition=condition.of(own), unread=" ".join(own.unread))
+    first, offer, failed_at = own.first_symptom, downgrade_offer.Offer(), own.broken_at
+    story: Story | None
+    if own.damage is not None and way is not None and not own.damage.has_outlasted_rollback:
+        story = _of_damage(own, own.damage, held, way, place[1], named)
+        if not (way.is_taken or own.damage.is_only_doubt):
+            offer = downgrade_story.for_damage(tx, place, named, own)
+            story = _with_offer(story, offer)
+    elif (loss := own.damage or own.loss) is not None:
+        story, failed_at = _of_loss(own, loss, held, named), own.broken_at if own.damage else own.lost_at
+    else:
+        story = _of_working(own, held, named)
+        if first is not None and not own.is_hopeless:
+            offer = downgrade_story.for_regression(tx, place, named, first)
+            # A minor failure does not replace the story of a failed patch.
+            if first.needs_attention or not (story and (own.harm or own.is_half_installed)):
+                story = replace(regression_story.of(own, first, named), held=held)
+                story = replace(story, notes=[*story.notes, *regression_story.notes(own, but=first)])
+                return _with_failures(replace(told, story=_with_offer(story, offer), offer=offer), own)
+            story = story and replace(story, next_step=story.next_step or offer.text)
+    if notes := regression_story.notes(own):
+        story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
+    minor = [] if told.needs_attention else regression_story.lines(own.failures)
+    return replace(told, story=story, offer=offer, failed_at=failed_at, minor_failures=minor)
+
+
+def _with_failures(told: TargetStory, own: FailureHistory) -> TargetStory:
+    """Complete a target whose story is that of its most serious failure."""
+    urgent = [one for one in own.failures if one.needs_attention]
+    return replace(
+        told,
+        failed_at=max(one.found_at for one in urgent or own.failures),
+        is_urgent=bool(urgent) and own.regression is None,
+        minor_failures=[] if urgent else regression_story.lines(own.failures),
+    )
 
 
 def _with_offer(story: Story, found: downgrade_offer.Offer) -> Story:
@@ -213,7 +216,9 @@ def _with_offer(story: Story, found: downgrade_offer.Offer) -> Story:
         brief = replace(story, summary=found.state, notes=notes, is_brief=True)
         return replace(brief, next_step=found.text, way_back=found.command)
     between = " Otherwise: " if found.command and story.way_back else " "
-    return replace(story, next_step=found.text + between + story.next_step, way_back=found.command or story.way_back)
+    return replace(
+        story, next_step=f"{found.text}{between}{story.next_step}".strip(), way_back=found.command or story.way_back
+    )
 
 
 def _of_damage(

@@ -133,7 +133,7 @@ def _offers(tx: Tx, visit: Visit, guests: Guests, widest: RolloutPlan) -> dict[s
         "applications": sorted({item.name for status in statuses.values() for item in status.application_statuses}),
         "has_images": bool(images),
         "outside": sorted(outside),
-        "needs_repair": bool(only_id) and condition.at(tx, places[0]).has_fault,
+        "needs_repair": bool(only_id) and ((own := condition.at(tx, places[0])).has_fault or own.has_failure),
         "patched": len(targets),
         "unscheduled": [guest.name for guest in patched if guest.id in omitted],
     }

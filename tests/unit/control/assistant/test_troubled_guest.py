@@ -9,7 +9,7 @@ from nanny_ops.protocol.condition import Story
 from tests.unit.control.assistant.site import Site
 
 SYMPTOM = "GET /export fails since the patch."
-TROUBLED = story.TargetStory(name="web1", story=Story(symptom=SYMPTOM), has_suspicion=True)
+TROUBLED = story.TargetStory(name="web1", story=Story(symptom=SYMPTOM), is_urgent=True)
 #: A question, and a part of its answer.
 QUESTIONS = f"""
 the export on web1 stopped working, was it an update? | {SYMPTOM}

@@ -38,10 +38,18 @@ def test_a_dry_run_saves_the_check_of_its_day(sim: ObservedFleet) -> None:
     assert [sim.wait(20), sim.wait(6)] == [0, 1]
 
 
-@pytest.mark.parametrize(("fields", "later"), [({}, 1), ({"signal": "error_line"}, 0), ({"state": "ended"}, 0)])
-def test_checks_go_on_after_a_week_only_for_an_open_regression(sim: ObservedFleet, fields: dict, later: int) -> None:
+@pytest.mark.parametrize(("fields", "later"), [({}, 1), ({"how_ended": ""}, 1), ({"state": "ended"}, 0)])
+def test_checks_go_on_after_a_week_only_for_an_open_failure(sim: ObservedFleet, fields: dict, later: int) -> None:
     sim.finds("shop", sim.symptom("shop", "tool", **fields))
     assert [sim.wait(6 * 24), sim.wait(2 * 24)] == [1, later]
+
+
+@pytest.mark.parametrize(("signal", "later"), [("job", 0), ("service", 1), ("check", 1)])
+def test_checks_go_on_after_two_weeks_only_for_a_failure_that_needs_attention(
+    sim: ObservedFleet, signal: str, later: int
+) -> None:
+    sim.finds("shop", sim.symptom("shop", signal=signal))
+    assert [sim.wait(6 * 24), sim.wait(9 * 24)] == [1, later]
 
 
 def test_without_scheduled_checks_only_one_that_is_asked_for_runs(sim: ObservedFleet) -> None:

@@ -20,7 +20,7 @@ def left_by_patch(sim: ObservedFleet) -> list[str]:
     return sim.pending().get("blog", [])
 
 
-def test_an_ordinary_likely_suspect_is_held_until_the_symptom_ends(sim: ObservedFleet) -> None:
+def test_an_ordinary_update_with_direct_evidence_is_held_until_the_symptom_ends(sim: ObservedFleet) -> None:
     sim.order("wiki", ["apply"])  # that it runs well there clears nothing
     found = sim.symptom("shop", "tool")
     sim.sees("shop", found)
@@ -80,7 +80,7 @@ def test_the_hold_is_in_plan_and_list_and_stays_released(sim: ObservedFleet) -> 
     plan = sim.database.read_now(lambda tx: rollout_plan.make(tx, TEAM, request(), sim.now))
     assert [(one.name, held.name) for _, one in plan.entries for held in one.held_back] == [("blog", "tool")]
     assert [one.name for _, one in plan.entries if one.has_regression] == ["shop"]
-    assert sim.call(hold_list.release, sim.suspects()["tool"].id).reason == "It is suspected of a regression on shop."
+    assert sim.call(hold_list.release, sim.suspects()["tool"].id).reason == "It has caused a regression on shop."
     sim.sees("shop", found)
     assert left_by_patch(sim) == []
 
@@ -141,12 +141,3 @@ def test_a_later_damage_takes_no_proof_from_an_earlier_suspect(sim: ObservedFlee
     sim.order("shop")
     sim.leave("shop", "needs_repair")
     assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], ["libssl"]]
-
-
-@pytest.mark.parametrize(("version", "left"), [(1, ["libssl"]), (2, [])])
-def test_only_an_end_after_going_back_proves_a_fix_guilty(sim: ObservedFleet, version: int, left: list) -> None:
-    found = sim.symptom("shop", "libssl")
-    sim.sees("shop", found)
-    sim.guests["shop"].has["libssl"] = version
-    sim.sees("shop", replace(found, state="ended", suspects=[replace(found.suspects[0], is_installed=False)]))
-    assert [left_by_patch(sim), left_by_patch(sim)] == [["libssl"], left]
