@@ -1,21 +1,22 @@
-"""``nanny-ops patch downgrade``: list the recent updates of a guest, and take one back."""
+"""``nanny-ops patch downgrade``: list the recent updates of a guest, downgrade one, or search for the faulty one."""
 
 import re
 import shlex
 import uuid
 from dataclasses import asdict
-from typing import Annotated
+from typing import Annotated, Any, NoReturn
 
 import typer
 
-from nanny_ops.cli.operator.patching import patch_choice, patch_wait
+from nanny_ops.cli.operator.patching import patch_choice, patch_wait, search_session, search_tester
 from nanny_ops.cli.operator.support.credential import connect
+from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.hints.typed_line import TypedLine
 from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
 from nanny_ops.client import Client
-from nanny_ops.errors import Conflict, NotFound, SettingsError
+from nanny_ops.errors import Conflict, NotFound, SettingsError, ValidationFailed
 from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRun
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.logic import probe_text
@@ -34,27 +35,42 @@ COLUMNS: dict[str, Column] = {
 NAMED = 4
 _BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
 PACKAGES_HELP = "Packages, image:NAME, or NAME=VERSION with the version to remove. Without any, list the updates."
+PROBE_HELP = "Test with a URL, check:NAME (a script in the guest's checks.d), unit:NAME or tcp:PORT; repeatable."
+RUN_HELP = (
+    "With --search: test with a shell command on this machine. Exit code 0 means works, 125 no clear result, "
+    "other codes up to 127 still fails; higher codes cancel the search."
+)
+VENDOR_HELP = "Include vendors' releases and Compose images, which may have migrated data."
 Words = list[str] | None
+Search = Annotated[bool, typer.Option("--search", help="Find the faulty update by bisection.")]
+Run = Annotated[str | None, typer.Option("--run", metavar="COMMAND", help=RUN_HELP)]
+RunTimeout = Annotated[int, duration("Time limit for each run of the command.", "--run-timeout", low=1)]
+Ask = Annotated[bool, typer.Option("--ask", help="With --search: test by hand, and answer after each step.")]
 
 
 def downgrade(
     target: TargetName,
     packages: Annotated[Words, typer.Argument(metavar="[PACKAGE]", help=PACKAGES_HELP)] = None,
-    search: Annotated[bool, typer.Option("--search", help="Try one update at a time until the symptom ends.")] = False,
-    probe: Annotated[Words, typer.Option(help="A check that shows the fault, such as a URL; repeatable.")] = None,
-    allow_vendor: Annotated[
-        bool, typer.Option("--allow-vendor", help="Also a vendor's release, which may have migrated data.")
-    ] = False,
+    search: Search = False,
+    probe: Annotated[Words, typer.Option(help=PROBE_HELP)] = None,
+    run: Run = None,
+    run_timeout: RunTimeout = 600,
+    ask: Ask = False,
+    allow_vendor: Annotated[bool, typer.Option("--allow-vendor", help=VENDOR_HELP)] = False,
     ignore_exclusion: Annotated[bool, typer.Option("--ignore-exclusion", help="Also an excluded guest.")] = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
     host: AsHost = False,
     yes: Yes = False,
     as_json: AsJson = False,
 ) -> None:
-    """Take a recent update back, and keep the data.
+    """Downgrade a recent update or search for the faulty one, and keep the data.
 
-    It names the security fixes that this removes, asks, and waits. The exit code is 18 if the symptom stays.
+    The command shows its plan, asks for confirmation, and waits. The exit code is 18 if the failure remains.
+    A search tests the reported failure, unless you give --probe, --run or --ask.
     """
+    tester = search_tester.choose(search=search, has_probes=bool(probe), command=run, seconds=run_timeout, ask=ask)
+    if ask and not (dry_run or search_tester.has_terminal()):
+        raise SettingsError("--ask needs a terminal. In a script, give --run COMMAND or --probe instead.")
     is_list = not (packages or search)
     if is_list and yes:  # a script whose variable is empty must not pass for a downgrade
         raise SettingsError("Name a package, or give --search. Without --yes, this lists the recent updates.")
@@ -66,12 +82,11 @@ def downgrade(
         "probes": [probe_text.parse(text) for text in probe or ()],
         "allow_vendor": allow_vendor,
         "ignore_exclusion": ignore_exclusion,
+        "ask": tester is not None,
     }
     with connect() as client:
         request = {**find_target(client, target, host=host).address, **terms}
-        plan = client.plan_downgrade(request)
-        if plan.refusal:
-            raise Conflict(plan.refusal)
+        plan = _plan(client, request)
         if as_json and (is_list or dry_run):
             show_one(asdict(plan), as_json=True)
         elif is_list:
@@ -80,7 +95,11 @@ def downgrade(
             print_lines(_describe(plan))
         else:
             _confirm(plan, yes=yes)
-            _follow(client, plan, client.place_downgrade(request, key=str(uuid.uuid4())), as_json=as_json)
+            order_id = client.place_downgrade(request, key=str(uuid.uuid4())).id
+            ended, code = (
+                search_session.Session(client, order_id, tester).run() if tester else (_follow(client, order_id), 0)
+            )
+            _finish(plan, ended, code, as_json=as_json)
 
 
 def is_patch_of_namesake(line: TypedLine) -> bool:
@@ -94,6 +113,20 @@ def is_patch_of_namesake(line: TypedLine) -> bool:
     except (NotFound, SettingsError):  # without a login, a mistake of usage is still told first
         return False
     return True
+
+
+def _plan(client: Client, request: dict[str, Any]) -> DowngradePlan:
+    """Return the plan of a request. Raises Conflict if the control plane would refuse the request."""
+    try:
+        plan = client.plan_downgrade(request)
+    except ValidationFailed as error:
+        if error.field == "ask":
+            message = "--run and --ask need a control plane of version 0.9.0 or later. Upgrade it, or give --probe."
+            raise Conflict(message) from None
+        raise
+    if plan.refusal:
+        raise Conflict(plan.refusal)
+    return plan
 
 
 def _show_updates(plan: DowngradePlan, target: list[str]) -> None:
@@ -129,6 +162,8 @@ def _describe(plan: DowngradePlan) -> list[str]:
         f"{one.name}: {short(one.version) or 'not installed'} -> {short(one.old_version) or 'removed'}"
         for one in packages
     ]
+    if plan.steps:  # the long list of a search comes first, so that it does not push the warnings off the screen
+        return [*steps, *plan.warnings, *plan.notes]  # these sentences also cover ``restarts`` and ``left_out``
     return [*plan.warnings, *steps, *plan.notes]
 
 
@@ -143,20 +178,24 @@ def _result(plan: DowngradePlan, ended: DowngradeRun) -> list[str]:
     """Return the result with the fixes that a search has removed, and without what was printed with the plan."""
     sources = {one.source for one in ended.downgraded}
     fixes = [one.reopens() for one in plan.updates if one.source in sources]
-    told = {"", *plan.notes, *plan.warnings}
+    told = {"", *plan.notes, *(() if plan.steps else plan.warnings)}  # a search repeats what it left out
     news = [one for one in (*_BETWEEN_SENTENCES.split(ended.reason), *fixes) if one not in told]
     first, *rest = news or [ended.reason]
     return [f"{ended.name}: {first}", *rest]
 
 
-def _follow(client: Client, plan: DowngradePlan, placed: DowngradeRun, *, as_json: bool) -> None:
-    with patch_wait.report_if_interrupted(f"nanny-ops order show {placed.id}"):
-        for _, event in client.watch("orders", placed.id):
+def _follow(client: Client, order_id: str) -> DowngradeRun:
+    with patch_wait.report_if_interrupted(f"nanny-ops order show {order_id}"):
+        for _, event in client.watch("orders", order_id):
             if event.get("status") == Status.RUNNING and event.get("reason"):
                 typer.echo(printable(event["reason"]), err=True)
-        ended = client.downgrade(placed.id)
+        return client.downgrade(order_id)
+
+
+def _finish(plan: DowngradePlan, ended: DowngradeRun, code: int, *, as_json: bool) -> NoReturn:
+    """Print the result, and exit with ``code``, or with the code of the outcome if that is 0."""
     if as_json:
         show_one(asdict(ended), as_json=True)
     else:
         print_lines(_result(plan, ended))
-    raise typer.Exit(patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))
+    raise typer.Exit(code or patch_wait.CODES.get(ended.outcome or "unknown", patch_wait.FAILED))

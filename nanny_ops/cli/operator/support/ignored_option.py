@@ -5,6 +5,7 @@ from collections.abc import Collection, Sequence
 #: By option, the one without which it does nothing; the key "" is for all commands.
 NEEDS = {
     "": {"--every": "--watch"},
+    "patch downgrade": {"--run-timeout": "--run"},
     "report": {"--limit": "--list"},
     "schedule change": {"--all": "--unset"},  # the stored criteria still narrow the selection
     **{f"{noun} show": {"--since": "--history", "--until": "--history"} for noun in ("guest", "node", "storage")},
