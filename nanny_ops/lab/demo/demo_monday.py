@@ -28,7 +28,7 @@ def prepare(lab: Lab) -> None:
 
 
 def play(stage: Stage, lab: Lab) -> None:
-    """Let the fault show, and take the suspected update back. Raises MachineError if that is not the story."""
+    """Let the fault show, and downgrade the application. Raises MachineError if that is not the story."""
     patched = _packages(lab)
     time.sleep(AFTER_A_CHECK)
     if _use(lab, SINCE) is not None:
@@ -37,17 +37,18 @@ def play(stage: Stage, lab: Lab) -> None:
     say("Each guest is checked for a week after its patch; a dry run makes that check now.")
     stage.run("patch mail1 --dry-run")
     story = _story(stage)
-    say("'nanny-ops status' now says what fails, and offers the next command:")
-    for line in (story.symptom, story.cause):
+    say("No cause is known, so 'nanny-ops status' states the facts and offers a search:")
+    for line in (*story.notes[:1], story.way_back):
         say(textwrap.fill(line, WIDTH, initial_indent="  ", subsequent_indent="  "))
-    stage.show(f"{story.way_back.removeprefix('nanny-ops ')} --yes")
+    say("The admin can also test one update alone:")
+    stage.show(f"patch downgrade mail1 {demo_contacts.NAME} --yes")
     time.sleep(AFTER_A_CHECK)
     contacts = demo_contacts.export(lab)
     if contacts != BEFORE + SINCE:
         raise MachineError(f"The export on mail1 should have all contacts after the downgrade, not {contacts}.")
     if _packages(lab) != patched | {demo_contacts.NAME: demo_contacts.OLD.version}:
         raise MachineError(f"The downgrade should have changed only {demo_contacts.NAME}.")
-    stage.check_for_updates({"vmids": [MAIL]})  # sees that export, and ends the regression
+    stage.check_for_updates({"vmids": [MAIL]})  # sees that export, which confirms the cause
     say(f"\nThe export works again, with Monday's data: {', '.join(contacts)}. All other updates stay.")
 
 
@@ -67,6 +68,6 @@ def _packages(lab: Lab) -> dict[str, str]:
 def _story(stage: Stage) -> Story:
     (guest,) = (one for one in stage.items("/api/proxmox/guests") if one["vmid"] == MAIL)
     story = msgspec.convert(guest["story"] or {}, Story)
-    if not story.way_back:
-        raise MachineError(f"The regression check of mail1 should have offered a downgrade. {story.cause}")
+    if "--search" not in story.way_back:
+        raise MachineError(f"The regression check of mail1 should have offered a search. {story.next_step}")
     return story

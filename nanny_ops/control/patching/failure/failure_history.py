@@ -23,7 +23,7 @@ from nanny_ops.control.patching import image, status_update, updater
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import suspect_ranking
+from nanny_ops.control.patching.failure import stored_symptoms, suspect_ranking
 from nanny_ops.control.patching.failure.harm import Harm
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, distinct
 from nanny_ops.control.patching.failure.search import reading
@@ -274,7 +274,7 @@ def of_target(tx: Tx, order: StoredOrder) -> FailureHistory:
 
 
 def _read(body: dict[str, Any]) -> FailureHistory:
-    return msgspec.convert(stored_search.in_history(body), FailureHistory)
+    return msgspec.convert(stored_symptoms.in_history(stored_search.in_history(body)), FailureHistory)
 
 
 def of_team(tx: Tx, team_id: str) -> dict[Place, FailureHistory]:

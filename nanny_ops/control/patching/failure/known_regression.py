@@ -12,6 +12,8 @@ from nanny_ops.protocol.regression import FAILS, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import parse_reported
 
 ERROR_LINE, CRASH, SERVICE = "error_line", "process", "service"
+#: The signals whose end no success can show; they only stop occurring.
+WITHOUT_SUCCESS = (CRASH, ERROR_LINE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,9 +39,6 @@ class KnownRegression:
     announced_at: datetime | None = None
     #: The time of the last downgrade after which it has failed again; an announcement before that does not count.
     downgraded_at: datetime | None = None
-    #: The rollout, batch or single patch after which it began, and the one whose message on error lines it has had.
-    run_id: str = ""
-    announced_for: str = ""
     #: Whether a scheduled check has found it, which those of the run's other targets follow.
     is_from_schedule: bool = False
     #: Whether it belongs to the damage of a patch, which has its own story, holds and message.

@@ -57,7 +57,7 @@ def record(tx: Tx, order: StoredOrder, check: RegressionCheck, now: datetime) ->
         earlier = known.pop(symptom.key, None)
         if earlier is not None or symptom.is_open:
             new = _after_downgrade(tx, order, _followed(tx, order, own, earlier, symptom, now))
-            new = replace(new, run_id=_run_of(tx, order, symptom) or new.run_id, is_of_damage=_is_of_damage(own, new))
+            new = replace(new, is_of_damage=_is_of_damage(own, new))
             found.append(replace(new, ordinary=_ordinary(tx, order, new), patched_at=patched_at or new.patched_at))
     if check.patch_ids or not check.unread:
         found += [replace(one, is_out_of_sight=True) for one in known.values() if one.is_regression or one.announced_at]
@@ -157,7 +157,7 @@ def _followed(
         again = [one for one in symptom.suspects if one.is_installed and (one.name, one.version) in versions]
         return replace(new, confirmed=again)
     if _is_new_failure(earlier, new):
-        return replace(new, announced_for=earlier.announced_for)
+        return new
     return replace(earlier, symptom=symptom, last_seen_at=now, is_out_of_sight=False)
 
 
@@ -194,13 +194,6 @@ def _is_of_damage(own: FailureHistory, known: KnownRegression) -> bool:
     if known.is_of_damage:
         return symptom.state != FAILS or last_at < own.restored_at
     return own.broken_at <= known.since and last_at < own.restored_at <= known.found_at
-
-
-def _run_of(tx: Tx, check: StoredOrder, symptom: Regression) -> str:
-    patch = order_store.find(tx, symptom.patch_id)
-    if patch is None or patch.team_id != check.team_id:
-        return ""
-    return patch.parent_id or patch.batch_id or patch.id
 
 
 def _is_of_downgrade(tx: Tx, check: StoredOrder) -> bool:

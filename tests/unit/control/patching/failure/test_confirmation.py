@@ -2,9 +2,10 @@
 
 from datetime import datetime, timedelta
 
+import msgspec
 import pytest
 
-from nanny_ops.control.patching.failure import confirmation
+from nanny_ops.control.patching.failure import confirmation, stored_symptoms
 from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression
@@ -42,3 +43,17 @@ def test_only_a_success_after_one_ordered_downgrade_confirms_the_update(
     ]
     own = FailureHistory(downgraded=[(name, "2") for name in ("old", "app", "lib")])
     assert [one.name for one in confirmation.at_end(own, known, done)] == confirmed
+
+
+@pytest.mark.parametrize(
+    ("state", "downgraded", "held"),
+    [("fails", [], []), ("ended", [["app", "2"]], [("app", "2")]), ("ended", [["app", "2"], ["lib", "7"]], [])],
+)
+def test_a_hold_of_an_earlier_release_stays_only_if_a_downgrade_has_confirmed_it(
+    now: datetime, state: str, downgraded: list[list[str]], held: list[tuple[str, str]]
+) -> None:
+    suspect = {"name": "app", "version": "2", "why": "unit", "is_installed": not downgraded}
+    symptom = {"key": "k", "signal": "job", "subject": "s", "state": state, "is_defect": False, "suspects": [suspect]}
+    known = {"symptom": symptom, "found_at": stamp(now), "last_seen_at": stamp(now), "ordinary": [["app", "2"]]}
+    stored = stored_symptoms.in_history({"regressions": [known], "downgraded": downgraded})
+    assert msgspec.convert(stored, FailureHistory).regressions[0].held == held
