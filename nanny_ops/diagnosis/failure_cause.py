@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from nanny_ops.diagnosis.sources import error_causes, load_errors
-from nanny_ops.protocol.regression import CRASHED, NOT_STARTED, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import CRASHED, FAILS, NOT_STARTED, Regression, SuspectedUpdate
 from nanny_ops.protocol.updater import UPDATER
 
 #: The signals of a service that is down. No client can choose the log line that is quoted for these.
@@ -78,6 +78,8 @@ def _one_update(chosen: Sequence[SuspectedUpdate], symptom: Regression) -> list[
     """Return all packages of the chosen update; none if there are several, or if it also failed without that one."""
     sources = {one.update for one in chosen}
     if len(sources) != 1 or any(one.is_cleared for one in chosen):
+        return []
+    if symptom.state == FAILS and not any(one.is_installed or one.still_runs for one in chosen):
         return []
     return [*chosen, *(one for one in symptom.suspects if one.update in sources and one not in chosen)]
 

@@ -68,14 +68,16 @@ class SuspectedUpdate:
     #: Its source package; empty if that is unknown.
     source: Name = ""
     #: As in ``Suspect``; or called (its program is run), module (it is imported), dependency (a common library, or one
-    #: that is needed indirectly), server (a database, a proxy or the engine that the service works with).
+    #: that is needed indirectly), server (a database or a proxy; only from agents before 0.9.0). ``named`` owns a
+    #: file that cannot be loaded; older agents also say that of any file in an error.
     why: Word = ""
     patch_id: Name = ""
     #: False once a downgrade, a rollback or a newer update has replaced that version.
     is_installed: bool = True
-    #: Whether the subject had worked with that version, and whether that is only assumed. Only agents of 0.8.0 send
-    #: these two.
+    #: Whether the subject had worked with that version. Only a control plane of 0.8.0 reads it. Newer agents set it
+    #: for each update but the cause, so that such a control plane holds no other update.
     has_worked: bool = False
+    #: Sent only by agents of 0.8.0.
     is_assumed: bool = False
     #: Whether the symptom has also shown while that version was taken back.
     is_cleared: bool = False
@@ -95,7 +97,7 @@ class SuspectedUpdate:
 class LaterChange:
     """A change since the patch that no patch has made."""
 
-    #: ``package``, ``configuration``, or the ``stop`` of another service.
+    #: ``package`` or ``configuration``; agents of 0.7.0 also send the ``stop`` of another service.
     kind: Word
     #: The name of the package or service, or the path of the file.
     name: Name
@@ -122,7 +124,7 @@ class Regression:
     subject: Name
     service: Name = ""
     state: Word = FAILS
-    #: The patch of its cause, or else the last one before the symptom began, or else the first.
+    #: The patch of its cause or closest update, or else the last one before the symptom began, or else the first.
     patch_id: Name = ""
     #: The first and the latest failure. A new error of an open symptom has the same key and a later ``since``.
     since: Word = ""
@@ -145,11 +147,12 @@ class Regression:
     how_ended: Word | None = None
     #: A masked line of a log.
     quote: Sentence = ""
-    #: Whether its error is a crash or comes from faulty code. Only a control plane of 0.8.0 reads it.
+    #: Whether the error points into faulty code. Only a control plane of 0.8.0 reads it.
     is_defect: bool | None = None
-    #: Only agents of 0.8.0 send a guess at a cause outside the patch, and whether it is certain. Newer agents send
-    #: a fixed sentence if there is no direct evidence, so that a control plane of 0.8.0 blames no update.
+    #: Only agents of 0.8.0 send a guess at a cause outside the patch. Newer agents send a fixed sentence
+    #: if there is no direct evidence, so that a control plane of 0.8.0 blames no update.
     other_cause: Sentence = ""
+    #: False only from agents of 0.8.0.
     is_cause_certain: bool = True
     #: Whether there is no direct evidence against an update. Only a control plane of 0.7.0 reads it.
     is_weak: bool = False

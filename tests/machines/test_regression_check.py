@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.diagnosis import blame
+from nanny_ops.diagnosis import failure_cause
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure import target_network
@@ -56,7 +56,7 @@ for name in smarty3 jq python3-yaml memcached; do
     sed -i 's/^Version: .*/Version: 99/; /^Depends/s/ (= [^)]*)//' $name/DEBIAN/control
     dpkg-deb -Znone --build $name $name.sound
 done
-sed -i 's/this->_execute(/this->_executes(/' smarty3/usr/share/php/smarty3/sysplugins/smarty_internal_templatebase.php
+sed -i 's/this->_execute(/this->_execute((/' smarty3/usr/share/php/smarty3/sysplugins/smarty_internal_templatebase.php
 cp /bin/false jq/usr/bin/jq
 for name in */; do sed -i 's/^Version: .*/Version: 100/' $name/DEBIAN/control; dpkg-deb -Znone --build ${name%/}; done
 """
@@ -75,14 +75,14 @@ TROUBLES = """
 rm /srv/input/absent /usr/share/site/offer.html; chmod 600 /srv/input/denied; echo false >>/usr/local/bin/edited
 cat /dev/zero >/mnt/small/filler || true; echo http://localhost:9/ >/tmp/peer
 """
-CAUSES = {
-    "absent.service": "/srv/input/absent does not exist",
-    "denied.service": "may not use /srv/input/denied",
-    "edited.service": "/usr/local/bin/edited was changed",
-    "full.service": "is full",
-    "peer.service": "could not be reached",
-    "GET /offer.html": "offer.html does not exist",
-    "memcached.service": "/etc/memcached.conf was changed",
+QUOTES = {
+    "absent.service": "/srv/input/absent: No such file",
+    "denied.service": "/srv/input/denied: Permission denied",
+    "edited.service": "",
+    "full.service": "No space left",
+    "peer.service": "Failed to connect",
+    "GET /offer.html": "offer.html",
+    "memcached.service": "",
 }
 UPDATES = ("smarty3", "jq", "python3-yaml", "memcached")
 REQUEST, JOB, CACHE = "GET /notes/", "export.service", "memcached.service"
@@ -123,7 +123,7 @@ def a_service_that_the_admin_has_stopped_is_no_regression(week: RealWeek) -> Non
     week.guest.sh("systemctl start memcached nginx")
 
 
-def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: RealWeek) -> None:
+def only_a_file_that_cannot_be_loaded_is_a_cause_although_the_old_logs_are_gone(week: RealWeek) -> None:
     week.guest.sh(": >/var/log/nginx/access.log; journalctl --rotate; sleep 2; journalctl --vacuum-time=1s")
     week.guest.sh(TROUBLES + DAY)
     week.guest.sh(
@@ -131,19 +131,22 @@ def each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week: 
     )
     recent = patch_reading.compared(week.guest, week.period(), week.play.now())
     found = week.firm()
-    blamed = {subject: [one.name for one in blame.judge(found[subject]).likely] for subject in found}
-    assert blamed == {REQUEST: ["smarty3"], JOB: ["jq"]}, found
+    causes = {subject: cause for subject, one in found.items() if (cause := failure_cause.direct(one))}
+    assert REQUEST in causes, found[REQUEST]
+    assert {one.name for cause in causes.values() for one in cause.updates} == {"smarty3"}, causes
+    assert "jq" in [one.name for one in found[JOB].suspects]
     assert "jq" not in [one.name for one in found[REQUEST].suspects]
-    assert {one.key for one in found.values()} <= set(recent.current)
+    assert {found[REQUEST].key, found[JOB].key} <= set(recent.current)
     assert "turn=" not in str(week.period())
     assert week.guest.sh("systemctl is-failed memcached") == "failed"
 
 
-def everyday_troubles_are_notes_with_their_real_causes(week: RealWeek) -> None:
-    judged = {one.subject: blame.judge(one) for one in week.check().regressions}
-    for subject, cause in CAUSES.items():
-        assert judged[subject].level == "note"
-        assert cause in judged[subject].reason
+def everyday_troubles_are_reported_with_their_errors(week: RealWeek) -> None:
+    found = week.firm()
+    for subject, words in QUOTES.items():
+        assert words in found[subject].quote
+    assert [one.name for one in found[CACHE].later_changes] == ["/etc/memcached.conf"]
+    assert [one.name for one in found["edited.service"].later_changes] == ["/usr/local/bin/edited"]
 
 
 def the_symptoms_end_once_the_old_versions_are_used(week: RealWeek) -> None:
@@ -152,7 +155,8 @@ def the_symptoms_end_once_the_old_versions_are_used(week: RealWeek) -> None:
     assert [found[subject].state for subject in (REQUEST, JOB)] == [UNUSED, UNUSED]
     week.guest.sh("sed -i '$d' /etc/memcached.conf; systemctl reset-failed")
     week.guest.sh(f"dpkg --install /srv/new/memcached.sound; systemctl start memcached\n{DAY}")
-    assert {one.state for one in week.firm().values()} == {ENDED}
+    found = week.firm()
+    assert {found[subject].state for subject in (REQUEST, JOB, CACHE)} == {ENDED}
 
 
 def test_regressions_are_found_by_day_and_end_with_their_repair(
@@ -165,6 +169,6 @@ def test_regressions_are_found_by_day_and_end_with_their_repair(
         week = RealWeek(tmp_path / "node", guest)
         the_patch_passes_and_lists_the_users_of_its_updates(week)
         a_service_that_the_admin_has_stopped_is_no_regression(week)
-        each_symptom_is_named_with_its_package_although_the_old_logs_are_gone(week)
-        everyday_troubles_are_notes_with_their_real_causes(week)
+        only_a_file_that_cannot_be_loaded_is_a_cause_although_the_old_logs_are_gone(week)
+        everyday_troubles_are_reported_with_their_errors(week)
         the_symptoms_end_once_the_old_versions_are_used(week)

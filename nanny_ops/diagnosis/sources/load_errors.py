@@ -3,13 +3,15 @@
 import re
 
 _FILE = r"(?P<file>/[\w.@+/-]+)"
-_LINKER = r"(?:undefined symbol|symbol \S+ .*not defined|version `[^']+' not found|invalid ELF header|file too short)"
+_LINKER = r"(?:undefined symbol|symbol \S+ .*not defined|invalid ELF header|file too short)"
 _SYNTAX = r"(?:invalid syntax|unexpected|expected|unterminated|unmatched|unindent|'.' was never closed)"
 #: Each begins where the message begins. Python's errors end with their last frame, which the node appends.
 _ERRORS = [
     re.compile(expression)
     for expression in (
         rf"(?:\S+: (?:symbol lookup|relocation) error: |(?:Import|OS|Load)Error: |/\S+: )?{_FILE}: {_LINKER}",
+        # The library is not at fault if a program of the admin asks for a version that it never had.
+        rf"(?:\S+: )?/\S+: version `[^']+' not found \(required by {_FILE}\)",
         rf"{_FILE}: error while loading shared libraries: ",
         rf"(?:ModuleNotFoundError: No module named|ImportError: cannot import name) .* in {_FILE}(?<=\.py)$",
         rf"(?:Syntax|Indentation)Error: {_SYNTAX}.* in {_FILE}(?<=\.py)$",

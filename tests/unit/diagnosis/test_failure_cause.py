@@ -97,6 +97,7 @@ def test_an_updated_program_is_the_cause_if_it_crashes_or_cannot_start(found: Re
         {"later_changes": [LaterChange(kind="configuration", name="/etc/app.conf")]},
         {"other_cause": "A disk or a quota is full."},
         {"suspects": [replace(APP, is_cleared=True)]},
+        {"suspects": [replace(APP, is_installed=False)]},
         {"suspects": [replace(APP, why="library")]},
         {"suspects": [replace(APP, name="coreutils", source="")]},
         {"suspects": [APP, replace(LIBRARY, why="unit")]},

@@ -15,7 +15,7 @@ _LOG_FILES = ("docker", "logs/places", "logs/log_files")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
     "../regressions/how_ended": ("docker",),
-    "../regressions/other_causes": ("docker",),
+    "../regressions/own_files": ("docker", "file_owners", "init/managers"),
     "containers": ("docker",),
     "http_code": ("docker",),
     "listeners": ("docker", "sites"),
@@ -39,6 +39,7 @@ _PARTS = {
 }
 #: The scripts that ask the init system, through the functions in the folder ``init``.
 _ASK_INIT = (
+    "../regressions/own_files",
     "evidence",
     "listeners",
     "network/network",

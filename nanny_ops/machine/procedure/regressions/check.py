@@ -34,8 +34,8 @@ def alone(context: JobContext) -> RunResult:
     result = context.journal.facts.regression_check
     if result is None or context.cancelled:
         return RunResult(Outcome.CANCELLED, "The order was cancelled.")
-    failing = [one for one in result.regressions if one.state == FAILS and not one.is_weak]
-    summary = f"The regression check has found {counted(len(failing), 'regression')}."
+    failing = [one for one in result.regressions if one.state == FAILS]
+    summary = f"The regression check found {counted(len(failing), 'failure')}."
     sentences = [summary, *result.unread] if failing or not result.unread else result.unread
     return RunResult(Outcome.NOTHING_TO_DO, " ".join(sentences)[:2000])
 

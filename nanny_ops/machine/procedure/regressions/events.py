@@ -14,6 +14,8 @@ from nanny_ops.protocol.regression import COUNTED, ENDED, FAILS, UNUSED, Regress
 
 #: Subjects whose counts are kept.
 MAX_KEPT = 2000
+#: Failed requests in a row from which on a service counts as failing every request.
+IN_A_ROW = 3
 _STATES = {"fails": FAILS, "works": ENDED, "unused": UNUSED}
 
 
@@ -51,7 +53,7 @@ def read(days: GoodDays, answer: QueryResult, patches: Sequence[ObservedPatch] =
     later = [patch.ended for patch in patches if patch.has_updates and patch.began > days.began]
     found = symptoms.symptoms(logged, days.events, later_patches=later)
     is_calm = bool(logged.time) and not any(map(_has_begun_to_fail, found))
-    converted = [_to_symptom(one) for one in found]
+    converted = [_to_symptom(one, found) for one in found]
     days = with_events(days, logged.before)
     return Counted(days, converted, logged.unread, bool(logged.time), is_calm, logged.unwatched)
 
@@ -75,7 +77,16 @@ def _has_begun_to_fail(found: symptoms.Symptom) -> bool:
     return fails and found.ability != "error_line"
 
 
-def _to_symptom(found: symptoms.Symptom) -> Symptom:
+def _fails_every_request(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom]) -> bool | None:
+    """Return whether a service has answered no request, on any route, since some failures in a row began."""
+    if found.ability != "request":
+        return None
+    routes = [one.counts_since for one in everything if (one.ability, one.owner) == ("request", found.owner)]
+    counts = found.counts_since
+    return counts.streak >= IN_A_ROW and max(one.last_good for one in routes) <= counts.streak_began
+
+
+def _to_symptom(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom]) -> Symptom:
     before, since = found.counts_before, found.counts_since
     regression = Regression(
         key=key_of(found.ability, found.subject, found.owner),
@@ -89,6 +100,8 @@ def _to_symptom(found: symptoms.Symptom) -> Symptom:
         before=found.before_text,
         count_before=Tally(good=before.good, bad=before.bad),
         count_since=Tally(good=since.good, bad=since.bad),
+        failures=since.bad,
+        fails_every_request=_fails_every_request(found, everything),
         quote=found.quote,
     )
-    return Symptom(bounded(regression), list(found.paths), found.worked_at, found.errors, found.status)
+    return Symptom(bounded(regression), found.errors, found.status, found.result)

@@ -1,30 +1,30 @@
-"""Gather the evidence on a new symptom. ``diagnosis.blame`` judges it."""
+"""Gather the facts on a new symptom. ``diagnosis.failure_cause`` says whether they are direct evidence."""
 
+import signal
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
-from typing import Literal
 
-from nanny_ops.diagnosis import blame
-from nanny_ops.diagnosis.sources import error_causes
+from nanny_ops.diagnosis import failure_cause
 from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import Look
-from nanny_ops.machine.procedure.regressions import changes, leads, other_causes, used_updates
+from nanny_ops.machine.procedure.regressions import changes, leads, own_files, used_updates
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch, Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
+from nanny_ops.machine.procedure.regressions.stops import STARTUP
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, bounded, seconds
 from nanny_ops.protocol.image_name import as_package
-from nanny_ops.protocol.regression import COUNTED, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import CRASHED, NOT_STARTED, Regression, SuspectedUpdate
 
 #: Changes that are named beside one symptom.
 MAX_CHANGES = 8
-#: Seconds after which a service that logs no successes is taken to have been used; from Saturday they cover Monday.
-FIRST_USE = 3 * 86_400
-#: Seconds after a start or an update within which the end of a service belongs to it.
-AT_START = 300
-#: How the first use of a patch's updates went; without an observation it is ``assumed`` to have worked.
-FirstUse = Literal["failed", "worked", "assumed"]
+#: For a control plane of 0.8.0, which blames an update for any symptom that has no other cause.
+NO_EVIDENCE = "There is no direct evidence that an update is the cause."
+#: The signals that a program gets for a fault of its own.
+_FAULTS = (signal.SIGSEGV, signal.SIGABRT, signal.SIGILL, signal.SIGBUS, signal.SIGFPE)
+_UNREAD = "The changes since the patch could not be read."
 
 
 def candidates(period: Period, symptom: Symptom, now: datetime) -> list[ObservedPatch]:
@@ -53,46 +53,36 @@ def _was_installed(period: Period, update: SuspectedUpdate, time: float) -> bool
 def gather(
     readings: Readings, period: Period, patches: Sequence[ObservedPatch], symptom: Symptom, seen: Seen
 ) -> Regression:
-    """Return a symptom with its evidence, by up to three calls into the target. Raises MachineError."""
+    """Return a symptom with its facts, by a few calls into the target. Raises MachineError."""
     if not seen.changes.time or seen.changes.lacks_edits:
-        raise MachineError("The changes since the patch could not be read.")
-    good = period.good_state.before
+        raise MachineError(_UNREAD)
+    good, service = period.good_state.before, symptom.regression.service
     look = seen.look or good
     found = leads.of(readings, good, patches[-1], symptom, seen)
     used = used_updates.find(readings, look, patches, found, [one.name for one in period.package_changes])
-    first_use = {patch.id: _first_use(period, symptom, patch, found.services, look) for patch in patches}
-    # A guest that updates itself has runs on most days, of which few concern this service.
-    names = {one.name for one in used.updates}
-    patches = [one for one in patches if not one.is_foreign or names.intersection(one.versions)] or patches
-    untried = [patch for patch in patches if first_use[patch.id] == "failed"]
-    # A change that the subject has outlived before a patch explains nothing after it.
-    patched_at = (untried or patches)[0].began
-    circumstances = other_causes.Circumstances(
-        period=period,
-        seen=seen,
-        symptom=symptom,
-        leads=found,
-        around=other_causes.look_around(readings, good, patched_at, found, used.paths),
-        packages=used.packages,
-        patched_at=patched_at,
-    )
-    known = {one.name: _after_use(one, first_use[patch.id]) for patch in patches for one in _updates(patch)}
-    quote = found.clue.line if found.clue else symptom.regression.quote
+    known = {one.name: one for patch in patches for one in _updates(patch)}
+    suspects = [replace(known[one.name], version=one.version, why=one.why) for one in used.updates]
+    regression = replace(symptom.regression, quote=found.line or symptom.regression.quote, suspects=suspects)
+    own = failure_cause.own_updates(regression)
+    brought = [patch for patch in patches if any(one.patch_id == patch.id for one in own)]
+    has_not_started = any(_has_not_started(period, look, service, patch) for patch in brought)
+    since, changed = patches[0].began, seen.changes
+    if has_not_started and (old := good.find(service)) and 0 < old.started < since:
+        # Its first start with the update is also its first with each edit since its last start.
+        since = int(old.started)
+        changed = _changes_since(readings, since)
+    files = own_files.read(readings, good, since, found.services, used.paths)
+    later = own_files.edits(period, files.edited | own_files.settings(changed, found.services), since)
+    later += own_files.replaced(period, look, found.services, used.packages, since)
+    how_ended = CRASHED if _has_crashed(symptom, look, files) else NOT_STARTED if has_not_started else ""
+    # A unit also has the files of other packages, such as the program of an ExecStartPre.
+    is_own_program = service.startswith(CONTAINER) or any(changes.bare(one.name) in files.owners for one in own)
     regression = replace(
-        symptom.regression,
-        quote=quote,
-        is_defect=error_causes.is_defect(quote),
-        suspects=[replace(known[one.name], version=one.version, why=one.why) for one in used.updates],
-        later_changes=circumstances.later_changes()[:MAX_CHANGES],
+        regression,
+        how_ended=how_ended if is_own_program else "",
+        later_changes=sorted(later, key=lambda one: one.at)[:MAX_CHANGES],
     )
-    if not regression.other_cause and (cause := circumstances.cause()):
-        regression = replace(regression, other_cause=cause.text, is_cause_certain=cause.is_certain)
-    judged = blame.judge(regression)
-    patch_id = judged.suspects[0].patch_id if judged.suspects else patches[-1].id
-    if all(patch.id != patch_id for patch in period.patches):  # a foreign update has no order
-        earlier = [patch for patch in period.patches if patch.began <= seconds(regression.since)]
-        patch_id = (earlier[-1] if earlier else period.patches[0]).id
-    return bounded(replace(regression, patch_id=patch_id, is_weak=judged.level != "regression"))
+    return _with_cause(period, bounded(regression))
 
 
 def _updates(patch: ObservedPatch) -> list[SuspectedUpdate]:
@@ -100,35 +90,49 @@ def _updates(patch: ObservedPatch) -> list[SuspectedUpdate]:
     return [*(SuspectedUpdate(name=name, source=name, patch_id=patch.id) for name in names), *patch.updates]
 
 
-def _after_use(update: SuspectedUpdate, use: FirstUse) -> SuspectedUpdate:
-    return replace(update, has_worked=use != "failed", is_assumed=use == "assumed")
+def _changes_since(readings: Readings, time: int) -> changes.Changes:
+    found = changes.read(readings.ask("Its settings", changes.query(time))[0])
+    if not found.time or found.lacks_edits:
+        raise MachineError(_UNREAD)
+    return found
 
 
-def _first_use(period: Period, symptom: Symptom, patch: ObservedPatch, services: Sequence[str], look: Look) -> FirstUse:
-    """Return whether a subject had worked with a patch. A service that kept running loads it only at its next start."""
-    began = seconds(symptom.regression.since)
-    units = (look.find(name) for name in services if name in patch.not_restarted)
-    loaded_at = max((unit.started for unit in units if unit and patch.ended < unit.started <= began), default=0)
-    signal, in_use_since = symptom.regression.signal, max(patch.ended, loaded_at)
-    if signal in COUNTED:
-        if symptom.worked_at >= in_use_since:
-            # Only Docker's restarts have no counts, and their time of the last success is a guess.
-            return "worked" if symptom.regression.count_since else "assumed"
-        is_late = signal in ("process", "error_line") and began > in_use_since + FIRST_USE
-        return "assumed" if is_late else "failed"
-    if loaded_at:
-        return "failed"
-    if patch.is_foreign and max(period.checked_at, period.good_state.before.time) < patch.ended:
-        return "failed" if any(_fails_since_start(look, name, patch) for name in services) else "assumed"
-    # A health check or a regression check has seen each state, though perhaps with the earlier code.
-    return "worked" if set(services).isdisjoint(patch.not_restarted) else "assumed"
-
-
-def _fails_since_start(look: Look, service: str, patch: ObservedPatch) -> bool:
-    """Return whether a service has loaded an update, and has not run with it for long before an end."""
-    unit = look.find(service)
+def _has_crashed(symptom: Symptom, look: Look, files: own_files.OwnFiles) -> bool:
+    """Return whether systemd or Docker has recorded a fault; a line in a log may be a client's text."""
+    if symptom.result:
+        return any(symptom.result == f"signal {one.name.removeprefix('SIG')}" for one in _FAULTS)
+    unit = look.find(symptom.regression.service)
     if unit is None:
         return False
-    if unit.is_up:
-        return unit.started >= patch.began
-    return patch.began <= unit.ended <= max(unit.started, patch.ended) + AT_START
+    if unit.name.startswith(CONTAINER):
+        has_ended = not unit.is_up or symptom.regression.signal == "process"
+        return has_ended and (unit.exit_status or files.exit_code) - 128 in _FAULTS
+    return not unit.is_up and unit.result in ("core-dump", "signal") and unit.exit_status in _FAULTS
+
+
+def _has_not_started(period: Period, look: Look, service: str, patch: ObservedPatch) -> bool:
+    """Return whether a service has failed at its start, and no check has seen it run with an update."""
+    unit = look.find(service)
+    if unit is None or unit.is_up or unit.result != "exit-code":
+        return False
+    is_unchecked = patch.is_foreign and max(period.checked_at, period.good_state.before.time) < patch.ended
+    is_first_start = service in patch.not_restarted or (is_unchecked and unit.started <= patch.ended + STARTUP)
+    return is_first_start and patch.began <= unit.started <= unit.ended <= unit.started + STARTUP
+
+
+def _with_cause(period: Period, symptom: Regression) -> Regression:
+    """Return a symptom with its patch, and with the fields by which older control planes reach the same verdict."""
+    cause = failure_cause.direct(symptom)
+    faulty = cause.updates if cause else []
+    earlier = [patch for patch in period.patches if patch.began <= seconds(symptom.since)] or period.patches[:1]
+    # A foreign update has no order.
+    closest = [one.patch_id for one in (faulty or symptom.suspects)[:1]]
+    patch = next((one for one in earlier if one.id in closest), earlier[-1])
+    return replace(
+        symptom,
+        patch_id=patch.id,
+        is_weak=cause is None,
+        is_defect=cause is not None and cause.evidence == "load",
+        other_cause="" if cause else NO_EVIDENCE,
+        suspects=[replace(one, has_worked=one not in faulty) for one in symptom.suspects],
+    )

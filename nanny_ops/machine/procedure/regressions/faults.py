@@ -1,9 +1,8 @@
-"""Keep the failures of earlier updates out of a target's usual state, or the same fault would pass as a habit."""
+"""Keep earlier failures out of a target's usual state, or the same fault would pass as a habit."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 
-from nanny_ops.diagnosis import blame
 from nanny_ops.machine.procedure.health.logs.counts import Counts, Events
 from nanny_ops.machine.procedure.regressions.period import KEPT, Fault, Period
 from nanny_ops.machine.procedure.regressions.symptom import seconds
@@ -11,10 +10,10 @@ from nanny_ops.protocol.regression import MAX_ENTRIES
 
 
 def of(earlier: Period, now: int) -> list[Fault]:
-    """Return the times of the symptoms that were put down to an update, and of the updates that were downgraded."""
+    """Return the times of the reported failures and of the downgraded updates. A mere log line may become usual."""
     found = list(earlier.good_days.faults)
     for one in earlier.regressions:
-        if blame.judge(one).level != "note":
+        if one.signal != "error_line" or not one.is_weak:
             ended = now if one.is_open else earlier.ended_at.get(one.key, int(seconds(one.last_at)))
             failures = one.count_since.bad if one.count_since else 0
             found.append(Fault(began=int(seconds(one.since)), ended=ended, subject=one.subject, failures=failures))

@@ -25,8 +25,8 @@ def noted(period: Period, found: Changes, look: Look, now: datetime, own: Collec
     """Return a period with the foreign updates since its packages were last read; ``own`` is as in ``changes``."""
     runs = _joined(sorted(_runs(period, found, own), key=lambda run: run.began))
     new = [_to_patch(run, found, look, now) for run in runs]
-    blamed = {suspect.patch_id for one in period.regressions if one.is_open for suspect in one.suspects}
-    kept = [patch for patch in period.foreign if patch.is_observed(now) or patch.id in blamed]
+    used = {suspect.patch_id for one in period.regressions if one.is_open for suspect in one.suspects}
+    kept = [patch for patch in period.foreign if patch.is_observed(now) or patch.id in used]
     days = events.with_own_work(period.good_days, [(patch.began, patch.ended) for patch in new])
     return replace(period, foreign=[*kept, *new][-MAX_ENTRIES:], good_days=days)
 

@@ -1,21 +1,20 @@
-"""Where to look for the cause of a symptom: the services that have a part in it, and their errors."""
+"""The services that have a part in a symptom, and the one log line that explains it best."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 
 from nanny_ops.diagnosis.sources import decisive_line, error_causes
-from nanny_ops.machine.procedure.health import shell, updater_suspects
+from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED
-from nanny_ops.machine.procedure.regressions import neighbours
 from nanny_ops.machine.procedure.regressions.period import ObservedPatch
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.regressions.symptom import Symptom, seconds
 from nanny_ops.machine.procedure.target_query import Query
-from nanny_ops.protocol.patch_report import SavedEvidence
 from nanny_ops.protocol.regression import COUNTED, OF_THE_WEB, Regression
 
 #: Before the command of a cron job.
@@ -25,22 +24,29 @@ NOT_FOUND = (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
 MAX_OTHERS = 4
 #: Seconds between the last failure and the last occurrence of an error that belongs to it.
 AT_ONCE = 10
+#: Services to which a web server passes requests over a Unix socket.
+_APPLICATION_SERVER = re.compile(r"php|fpm|wsgi|unicorn|uvicorn|fcgi|puma|daphne")
+_FRAME = re.compile(r'\s*File "([^"]*)"')
 
 
 @dataclass(frozen=True, kw_only=True)
 class Leads:
     """The leads of one symptom."""
 
-    #: The services or jobs that fail, and the databases and proxies that they work with.
+    #: The services or jobs that fail; an application comes before its proxy.
     services: list[str]
-    servers: list[str]
-    #: The line that tells most, within its log.
-    clue: SavedEvidence | None
-    #: The errors around the failure, and those of them that are known to belong to it.
-    errors: list[str]
-    own_errors: list[str]
-    #: Whether the failure may be that of a server behind those services.
-    may_be_relayed: bool
+    #: The line that explains most; empty if no log has one.
+    line: str
+
+
+def backends(look: Look, service: str) -> list[str]:
+    """Return the services to which a web server may pass its requests."""
+    found = []
+    for item in look.served.items:
+        is_application = item.kind == "socket" and _APPLICATION_SERVER.search(f"{item.unit} {item.program}")
+        if (is_application or item.name in look.proxied_ports) and item.unit:
+            found.append(item.unit)
+    return [] if service in found else list(dict.fromkeys(found))
 
 
 def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, seen: Seen) -> Leads:
@@ -49,36 +55,22 @@ def of(readings: Readings, good: Look, patch: ObservedPatch, symptom: Symptom, s
     # The packages of cron itself are not those of its jobs.
     service = regression.subject if regression.subject.startswith(CRON) else regression.service
     services = [service] if service else []
-    servers = [] if service else neighbours.servers(good)
     if regression.signal in OF_THE_WEB:
-        services = [*neighbours.backends(good, service)[:MAX_OTHERS], *services]
+        services = [*backends(good, service)[:MAX_OTHERS], *services]
     beside = [one for name in services for one in seen.symptoms if _is_error_of(name, one.regression, regression)]
     if regression.signal in OF_THE_WEB and beside and beside[0].regression.service != service:
-        services, servers = [beside[0].regression.service], [service]  # the proxy only passes it on
-    elif symptom.status in NOT_FOUND and not updater_suspects.serve_only_themselves([service]):
-        services, servers = services[:-1], [service]  # a web server has no pages of its own
-    clue, last_errors = _own_log(readings, good, patch, regression) if seen.may_read_logs else (None, [])
+        services = [beside[0].regression.service]  # the proxy only passes it on
+    line, last_errors = _own_log(readings, good, patch, regression) if seen.may_read_logs else ("", [])
     logged = _logged(symptom, beside)
-    if regression.signal == "job" and last_errors:  # its journal tells which lines each good run has too
-        logged = []
-    own_errors = [clue.line, *last_errors] if clue else [*logged[:1], *last_errors]
-    errors = list(dict.fromkeys([*own_errors, *logged]))
-    names_database = any(map(error_causes.names_database, errors))
-    if names_database:
-        servers += neighbours.databases(good)
-    clue = clue or _as_clue(services, logged, symptom.paths)
-    if regression.signal in ("request", "error_line") and symptom.worked_at < patch.ended and seen.may_read_logs:
+    # A full disk explains a crash better than the crash itself does.
+    of_machine = [one for one in last_errors if error_causes.says(error_causes.OF_MACHINE, one)]
+    line = next(filter(None, [*of_machine, line, *logged]), "")
+    has_never_worked = regression.count_since is not None and not regression.count_since.good
+    if regression.signal == "request" and has_never_worked and seen.may_read_logs:
         at_start = _start_error(readings, good, patch, services)
-        if at_start and (error_causes.is_defect(at_start.line) or not (symptom.errors or beside)):
-            clue = at_start
-    return Leads(
-        services=services,
-        servers=[name for name in dict.fromkeys(servers) if name and name not in services][:MAX_OTHERS],
-        clue=clue,
-        errors=errors,
-        own_errors=own_errors,
-        may_be_relayed=names_database or regression.signal in OF_THE_WEB,
-    )
+        if at_start and (error_causes.is_defect(at_start) or not (symptom.errors or beside)):
+            line = at_start
+    return Leads(services=services, line=line)
 
 
 def _logged(symptom: Symptom, beside: Sequence[Symptom]) -> list[str]:
@@ -104,37 +96,35 @@ def _is_error_of(service: str, other: Regression, symptom: Regression) -> bool:
     return abs(seconds(other.last_at) - seconds(symptom.last_at)) <= AT_ONCE
 
 
-def _as_clue(services: Sequence[str], errors: Sequence[str], paths: Sequence[str]) -> SavedEvidence | None:
-    if not errors:
-        return None
-    text = "\n".join([*errors, " ".join(paths)])
-    return SavedEvidence(subject=services[0] if services else "", kind="log", text=text, line=errors[0])
+def _with_frame(line: str, lines: Sequence[str]) -> str:
+    """Return a Python exception with the file in which it was raised, as ``events.awk`` does."""
+    end = max((number for number, text in enumerate(lines) if text.strip() == line), default=0)
+    frames = [match[1] for text in lines[max(0, end - 4) : end] if (match := _FRAME.match(text))]
+    is_exception = re.match(r"[\w.]+(Error|Exception)\b", line)
+    return f"{line} in {frames[-1]}" if is_exception and frames and frames[-1].startswith("/") else line
 
 
-def _own_log(
-    readings: Readings, good: Look, patch: ObservedPatch, symptom: Regression
-) -> tuple[SavedEvidence | None, list[str]]:
+def _own_log(readings: Readings, good: Look, patch: ObservedPatch, symptom: Regression) -> tuple[str, list[str]]:
     """Return the decisive line in the journal of a service or job that has ended, and the errors of its last run."""
     service = symptom.service
     if symptom.signal not in ("service", "job", "process") or not service or service.startswith((SUPERVISED, CRON)):
-        return None, []
+        return "", []
     since = patch.began if patch.is_foreign else patch.ended  # no health check has read the log of that restart
     (answer,) = readings.ask("Its log", _log_query(good, service, patch.began, since))
     earlier, _, text = answer.output.partition("\n--\n")
     line = decisive_line.since_change(earlier.splitlines(), text.splitlines())
-    clue = SavedEvidence(subject=service, kind="log", text=text, line=line) if line else None
-    return clue, decisive_line.last_words(earlier.splitlines(), text.splitlines())
+    return _with_frame(line, text.splitlines()), decisive_line.last_words(earlier.splitlines(), text.splitlines())
 
 
-def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> SavedEvidence | None:
+def _start_error(readings: Readings, good: Look, patch: ObservedPatch, services: Sequence[str]) -> str:
     """Return a new error that a service has logged when the patch restarted it; no count has those minutes."""
     if not services or services[0].startswith((SUPERVISED, CONTAINER)):
-        return None
+        return ""
     queries = [_log_query(good, services[0], time) for time in (patch.began, patch.ended)]
     earlier, later = (one.output.partition("\n--\n")[0] for one in readings.ask("Its log", *queries))
     lines = decisive_line.new_since_start(earlier.splitlines(), later.splitlines()[1:])  # the first may be cut
     line = next(filter(error_causes.is_defect, lines), "") or decisive_line.since_change([], lines)
-    return SavedEvidence(subject=services[0], kind="log", text="\n".join(lines), line=line) if line else None
+    return _with_frame(line, lines)
 
 
 def _log_query(good: Look, service: str, *times: int) -> Query:

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.logs import symptoms
-from nanny_ops.machine.procedure.regressions import changes, evidence, neighbours, old_versions
+from nanny_ops.machine.procedure.regressions import changes, evidence, leads, old_versions
 from nanny_ops.machine.procedure.regressions.period import KEPT, Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
@@ -43,16 +43,20 @@ def updated(target: Commands, period: Period, seen: Seen, now: datetime, unread:
     present = {one.regression.key: one.regression for one in seen.symptoms}
     earlier = {one.key: one for one in period.regressions}
     known = {key: _followed(period, one, present.get(key), seen, now) for key, one in earlier.items()}
-    new = [one for one in seen.symptoms if _needs_evidence(one.regression, earlier.get(one.regression.key), seen)]
-    new = [_as_return(period, one, earlier.get(one.regression.key)) for one in new]
+    failing = [one for one in seen.symptoms if one.regression.state == FAILS]
+    failing = [one for one in failing if one.regression.service not in seen.stopped]
+    new = [found for one in failing if (found := _as_new(period, one, earlier.get(one.regression.key)))]
     new.sort(key=lambda one: (one.regression.key in earlier, one.regression.signal == "error_line"))
     readings, waiting = Readings(target), list[str]()
-    known |= {one.key: one for one in _with_evidence(readings, period, new, seen, now, waiting)}
+    gathered = {one.key: one for one in _with_evidence(readings, period, new, seen, now, waiting)}
+    known |= gathered
+    put_off = {one.regression.key for one in new}.difference(gathered)
     unread += waiting
     ordered = sorted(known.values(), key=lambda one: (not one.is_open, one.is_weak, -seconds(one.last_at)))
     kept = [old_versions.looked_up(readings, period, one) for one in ordered[:MAX_ENTRIES]]
     ended_at = {one.key: period.ended_at.get(one.key) or _end_of(period, one) for one in kept if not one.is_open}
-    period = replace(period, regressions=kept, ended_at=ended_at)
+    kinds = _error_kinds(period, kept, [one for one in failing if one.regression.key not in put_off])
+    period = replace(period, regressions=kept, ended_at=ended_at, error_kinds=kinds)
     if seen.look is None or waiting:  # the next check must not take a waiting symptom's service to have worked
         return period
     patches, foreign = ([patch.seen_in(seen.look) for patch in some] for some in (period.patches, period.foreign))
@@ -69,7 +73,7 @@ def _started_at(period: Period, known: Regression, seen: Seen) -> int | None:
     """Return the latest start among the services of a symptom; None for a job, and unless all of them run."""
     if seen.look is None or known.signal == "job":
         return None
-    backends = neighbours.backends(period.good_state.before, known.service) if known.signal in OF_THE_WEB else []
+    backends = leads.backends(period.good_state.before, known.service) if known.signal in OF_THE_WEB else []
     units = [seen.look.find(name) for name in (known.service, *backends)]
     starts = [unit.started if unit and unit.pid and unit.is_up else 0 for unit in units]
     return int(max(starts)) if all(starts) else None
@@ -84,21 +88,37 @@ def _with_restarts(period: Period, seen: Seen) -> Period:
     return replace(period, changed_at=changed_at)
 
 
-def _needs_evidence(present: Regression, known: Regression | None, seen: Seen) -> bool:
-    if present.state != FAILS or present.service in seen.stopped:
-        return False
+def _error_kinds(period: Period, kept: list[Regression], failing: list[Symptom]) -> dict[str, list[str]]:
+    """Return the kinds of errors of each open symptom, so that errors which alternate are reported once each."""
+    kinds = {one.key: period.error_kinds.get(one.key, []) for one in kept if one.is_open}
+    for one in failing:
+        if (key := one.regression.key) in kinds and one.error_kind not in kinds[key]:
+            kinds[key] = [*kinds[key], one.error_kind][-MAX_ENTRIES:]
+    return kinds
+
+
+def _as_new(period: Period, symptom: Symptom, known: Regression | None) -> Symptom | None:
+    """Return a failing symptom if it is a new failure; None if it only continues the known one."""
+    present = symptom.regression
     if known is None:
-        return True
-    # A peer that was away must not hide a fault of the update which shows once it is back.
-    may_have_new_cause = known.signal in ("job", "request") and bool(known.other_cause) and not known.later_changes
-    has_worked_between = known.is_weak and known.signal in COUNTED and present.since > known.last_at
-    return present.last_at > known.last_at and (not known.is_open or may_have_new_cause or has_worked_between)
+        return symptom
+    if present.last_at <= known.last_at:
+        return None
+    if not known.is_open:
+        return _as_return(period, symptom, known)
+    if known.is_weak and known.signal in COUNTED and present.since > known.last_at:  # it has worked in between
+        return symptom
+    kinds = period.error_kinds.get(known.key)  # a period of 0.8.0 has none
+    if kinds and symptom.error_kind not in kinds:
+        # The logs do not say when the error changed.
+        return replace(symptom, regression=replace(present, since=present.last_at))
+    return None
 
 
-def _as_return(period: Period, symptom: Symptom, known: Regression | None) -> Symptom:
+def _as_return(period: Period, symptom: Symptom, known: Regression) -> Symptom:
     """Date a symptom that is back after a further foreign update of a suspect; no success divides counted crashes."""
     present = symptom.regression
-    if known is None or known.is_open or present.since > known.last_at:
+    if present.since > known.last_at:
         return symptom
     between = [patch for patch in period.foreign if seconds(known.last_at) < patch.began <= seconds(present.last_at)]
     if any(changes.bare(one.name) in patch.versions for patch in between for one in known.suspects):
@@ -112,6 +132,8 @@ def _followed(period: Period, known: Regression, present: Regression | None, see
         return known
     if present is not None and present.state == FAILS:
         known = replace(known, text=present.text, last_at=present.last_at, count_since=present.count_since)
+        failures = present.failures if known.signal in COUNTED else known.failures + 1
+        known = replace(known, failures=failures, fails_every_request=present.fails_every_request)
     failed_at, started_at = seconds(known.last_at), _started_at(period, known, seen)
     known = replace(known, suspects=[_as_installed(period, one, failed_at, started_at) for one in known.suspects])
     return replace(known, state=_state(period, known, present, seen, now))
@@ -126,8 +148,7 @@ def _as_installed(
     for patch in (one for one in period.installations if one.began >= began):
         for update in patch.updates:
             if update.name == suspect.name and patch.ended < failed_at and changes.is_installed(period, update):
-                successor = replace(update, why=suspect.why, is_cleared=suspect.is_cleared)
-                return replace(successor, has_worked=suspect.has_worked, is_assumed=suspect.is_assumed)
+                return replace(update, why=suspect.why, is_cleared=suspect.is_cleared, has_worked=suspect.has_worked)
     if changes.is_installed(period, suspect):
         return replace(suspect, is_installed=True, is_superseded=False, still_runs=False)
     replaced_at = period.changed_at.get(changes.bare(suspect.name), 0)

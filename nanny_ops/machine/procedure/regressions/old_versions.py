@@ -3,7 +3,7 @@
 from contextlib import suppress
 from dataclasses import replace
 
-from nanny_ops.diagnosis import blame
+from nanny_ops.diagnosis import failure_cause
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health import shell
 from nanny_ops.machine.procedure.regressions.period import Period
@@ -13,7 +13,10 @@ from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, OLD_VERSION, Regre
 
 def looked_up(readings: Readings, period: Period, symptom: Regression) -> Regression:
     """Return a symptom with the way back of its first foreign suspect. Each check asks, since apt drops versions."""
-    first = blame.judge(symptom).first_foreign
+    cause = failure_cause.direct(symptom)
+    first = next(
+        (one for one in (cause.updates if cause else symptom.suspects) if one.foreign and one.is_installed), None
+    )
     if symptom.state != FAILS or first is None or first.foreign is None:
         return symptom
     installed = (one for patch in period.foreign if patch.id == first.patch_id for one in patch.updates)

@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import msgspec
 
-from nanny_ops.diagnosis import blame
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import probe, target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
@@ -244,9 +243,9 @@ def _to_patch(context: JobContext, baseline: Baseline, packages: Sequence[Packag
 def _joined(context: JobContext, earlier: Period, new: Period) -> Period:
     """Return both periods as one. The state before the new patch becomes the good one only if it has lost nothing."""
     now = context.now()
-    open_ones = [one for one in earlier.regressions if one.is_open and blame.judge(one).level != "note"]
-    blamed = {suspect.patch_id for one in open_ones for suspect in one.suspects}
-    patches = [patch for patch in earlier.patches if patch.is_observed(now) or patch.id in blamed]
+    open_ones = [one for one in earlier.regressions if one.is_open and not one.is_unsteady]
+    used = {suspect.patch_id for one in open_ones for suspect in one.suspects}
+    patches = [patch for patch in earlier.patches if patch.is_observed(now) or patch.id in used]
     period = replace(earlier, patches=[*patches, *new.patches][-MAX_ENTRIES:])
     good, before = earlier.good_state.before, new.good_state.before
     is_outdated = before.time - good.time > KEPT.total_seconds()

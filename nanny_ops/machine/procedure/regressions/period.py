@@ -146,6 +146,8 @@ class Period:
     checked_at: int = 0
     #: By key, until when each symptom that has ended may have gone on.
     ended_at: dict[str, int] = field(default_factory=dict)
+    #: By key, the kinds of errors that each open symptom has had.
+    error_kinds: dict[str, list[str]] = field(default_factory=dict)
 
     @property
     def installations(self) -> list[ObservedPatch]:
@@ -159,8 +161,8 @@ class Period:
 
     @property
     def reported(self) -> list[Regression]:
-        """Return the symptoms without the error lines of services that use no update."""
-        return [one for one in self.regressions if one.suspects or one.signal != "error_line"]
+        """Return the symptoms without the error lines of known services that use no update."""
+        return [one for one in self.regressions if one.suspects or not one.service or one.signal != "error_line"]
 
     def was_patching(self, time: float) -> bool:
         """Return whether a patch or a downgrade was at work."""

@@ -1,4 +1,4 @@
-"""The queries for the evidence of one check. A failed one raises, since an empty answer would hide another cause."""
+"""The queries for the evidence of one check. A failed one raises, since an empty answer would hide an edit."""
 
 from dataclasses import dataclass, field
 

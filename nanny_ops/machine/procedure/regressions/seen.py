@@ -20,9 +20,3 @@ class Seen:
     #: As in ``States``.
     stopped: set[str] = field(default_factory=set)
     unsettled: set[str] = field(default_factory=set)
-
-    @property
-    def has_lost_engine(self) -> bool:
-        """Return whether Docker has died or hangs; its containers then look as if they had been removed."""
-        engine = self.look.engine if self.look else None
-        return (engine is None or engine.started is None) and "docker.service" not in self.stopped

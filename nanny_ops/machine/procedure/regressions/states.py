@@ -4,7 +4,6 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from urllib.parse import urlsplit
 
-from nanny_ops.diagnosis import blame
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure import probe, probe_checks, target_query
 from nanny_ops.machine.procedure.health import abilities, baseline, difference, fetching, look
@@ -123,7 +122,8 @@ def to_symptom(finding: Finding, now: Look) -> Symptom:
         text=f"{finding.change.text}.",
         before=f"It {_BEFORE[item.kind]} before the patch.",
         quote=finding.line,
-        other_cause=blame.UNSTEADY if finding.weight == "weak" else "",
+        failures=1,
+        is_unsteady=finding.weight == "weak",
     )
     return Symptom(bounded(regression))
 
@@ -164,9 +164,9 @@ def _restarted(unit: Unit, keeper: str) -> Symptom:
         last_at=stamp(unit.started),
         text=f"{keeper} has restarted {unit.name} {counted(unit.restarts, 'time')}.",
         before="Before the patch, it had needed no restart.",
+        failures=unit.restarts,
     )
-    # Neither tells when the first restart was, nor how much use came before it.
-    return Symptom(bounded(regression), worked_at=unit.started)
+    return Symptom(bounded(regression))
 
 
 def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Symptom], list[str]]:
@@ -185,6 +185,7 @@ def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Sy
             last_at=stamp(now.time),
             text=f"The probe '{result.name}' fails: {result.reason}",
             before="It passed at the end of the patch.",
+            failures=1,
         )
         failed.append(Symptom(bounded(regression)))
     return failed, [result.name for result in results if result.healthy is None]

@@ -1,8 +1,8 @@
-"""What one check has seen, before its suspects are known."""
+"""What one check has seen, before its evidence is gathered."""
 
 import hashlib
 import re
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.regression import Regression
@@ -20,16 +20,33 @@ _OF_A_CLIENT = re.compile(
 
 @dataclass(frozen=True)
 class Symptom:
-    """A regression, with the leads to its cause."""
+    """A failure, with what the logs say about it."""
 
     regression: Regression
-    #: The files that its errors name.
-    paths: list[str] = field(default_factory=list)
-    #: The time of its last success before it began; 0 if unknown.
-    worked_at: float = 0
     #: The error lines that came with its failures, the most telling first, and their HTTP status if they have one.
     errors: tuple[str, ...] = ()
     status: int = 0
+    #: How systemd says that it ended, such as ``signal SEGV``.
+    result: str = ""
+
+    @property
+    def error_kind(self) -> str:
+        """Return a digest that two failures with the same error share; empty if the signal has no changing error."""
+        found = self.regression
+        if found.signal == "page":
+            text = found.text
+        elif found.signal in ("job", "process", "request"):
+            text = f"{self.status} {self.result} {_words(found.quote)}"
+        elif found.signal in ("check", "probe", "answer"):
+            text = _words(found.text)
+        else:
+            return ""
+        return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:12]
+
+
+def _words(line: str) -> str:
+    """Return the plain words of a line, without the names, paths and numbers that differ from one time to the next."""
+    return " ".join(word for word in re.split(r"[\s:,;]+", re.sub(r"'[^' ]*'", "", line)) if word.isalpha())
 
 
 def key_of(signal: str, subject: str, service: str = "") -> str:
@@ -51,7 +68,6 @@ def bounded(regression: Regression) -> Regression:
         service=plain(regression.service)[:255],
         text=clean(regression.text, 1024),
         before=clean(regression.before, 1024),
-        other_cause=clean(regression.other_cause, 1024),
         quote=clean(_OF_A_CLIENT.sub("...", regression.quote[:2000]), 512),
     )
 

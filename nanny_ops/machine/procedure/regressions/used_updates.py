@@ -1,10 +1,10 @@
-"""The updates that the services of a symptom are known to use. An error ranks them, but adds none."""
+"""The updates that the services of a symptom are known to use. The text of an error adds none."""
 
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from nanny_ops.diagnosis.sources import error_causes
+from nanny_ops.diagnosis.sources import load_errors
 from nanny_ops.machine.procedure.health import container_suspects, suspects, updater_suspects, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
@@ -18,15 +18,14 @@ from nanny_ops.protocol.updater import UPDATER, UPDATER_RAN
 
 #: How an update is tied to a symptom, the closest first.
 _TIES = (
-    *("named", UPDATER, "unit", "logged", "called", "module", "configuration", "runtime", "library"),
-    *("server", "dependency", "script", UPDATER_RAN),
+    *("named", UPDATER, "unit", "called", "module", "configuration", "runtime", "library"),
+    *("dependency", "script", UPDATER_RAN),
 )
 #: The words of a cron job's command that may name a program.
 _PROGRAM = re.compile(r"(?<=[: ])[A-Za-z/][A-Za-z0-9_./+@-]*")
 #: A program that introduces its own message.
 _SPEAKER = re.compile(r"^/\S*bin/[\w.-]+: ")
-#: How the error of a container names a part of the engine, and the packages of that part.
-_OF_ENGINE = {"OCI runtime": r"runc|crun|containerd\.io", "response from daemon|API version": "docker|moby-engine"}
+_MISSING_LIBRARY = re.compile(r"(?<=error while loading shared libraries: )[^/\s:]+")
 
 
 @dataclass(frozen=True)
@@ -50,9 +49,11 @@ def find(
     used = _of_packages(readings, look, patches[0].began, versions, leads, changed)
     images = [image for patch in reversed(patches) for image in patch.images]
     found = _of_containers(Baseline(order_id="", before=look, packages=versions, images=images), leads)
-    has_owner = any(one.why in ("unit", "named") for one in (*found, *used.updates))
-    applications = [_of_application(one, leads) for patch in reversed(patches) for one in patch.applications]
-    found += [one for one in applications if one.why in (UPDATER, "module") or not has_owner]
+    for one in (one for patch in reversed(patches) for one in patch.applications):
+        if one.why != UPDATER or any(updater_suspects.is_its(one, name) for name in leads.services):
+            found.append(one)
+        elif not updater_suspects.serve_only_themselves(leads.services):  # a web server may run its code
+            found.append(replace(one, why="module"))
     closest: dict[str, Suspect] = {}
     for one in sorted([*found, *used.updates], key=lambda one: _TIES.index(one.why)):
         closest.setdefault(one.name, one)
@@ -64,70 +65,49 @@ def _of_packages(
 ) -> Used:
     units = [name for name in leads.services if not name.startswith((CONTAINER, CRON))]
     jobs = [f"job={word}" for name in leads.services if name.startswith(CRON) for word in _PROGRAM.findall(name)]
-    servers = [name for name in leads.servers if not name.startswith(CONTAINER)]
-    if not (units or jobs or servers):
+    if not (units or jobs):
         return Used([], [], [])
-    clue = None  # the paths in a container's error are not those of the target
-    if leads.clue is not None and not leads.clue.subject.startswith(CONTAINER):
-        clue = replace(leads.clue, line=_SPEAKER.sub("", leads.clue.line))
+    error = ""  # the paths in a container's error are not those of the target
+    if load_errors.failed_file(leads.line) and not leads.services[0].startswith(CONTAINER):
+        error = _SPEAKER.sub("", leads.line)
     queries = [
-        suspects.query(since, suspects.Trail(units, [], clue)),
-        uses.query([*versions, *changed], *units, *jobs, *servers, has_systemd=look.has_systemd),
+        suspects.query(since, suspects.Trail(units, [], _as_clue(error))),
+        uses.query([*versions, *changed], *units, *jobs, has_systemd=look.has_systemd),
     ]
     owners, answer = readings.ask("The updates that it uses", *queries)
     found = uses.read(answer)
-    updates = ranked(owners.output.splitlines(), found, servers, versions, clue)
-    packages = [use.package for use in found if use.user not in servers and not use.is_distant]
-    paths = uses.own_paths(answer, [*units, "job"] if leads.services else servers)
-    return Used(updates, paths, packages)
+    updates = tied(owners.output.splitlines(), found, versions, error)
+    packages = [use.package for use in found if not use.is_distant]
+    return Used(updates, uses.own_paths(answer, [*units, "job"]), packages)
 
 
-def ranked(
-    rows: Sequence[str],
-    found: Sequence[uses.Use],
-    servers: Sequence[str],
-    versions: Mapping[str, str],
-    clue: SavedEvidence | None,
-) -> list[Suspect]:
-    """Return each tie of an updated package, by the rows of ``owners.sh`` and ``uses.sh``."""
+def tied(rows: Sequence[str], found: Sequence[uses.Use], versions: Mapping[str, str], error: str) -> list[Suspect]:
+    """Return each tie of an updated package, by the rows of ``owners.sh`` and ``uses.sh``.
+
+    ``error`` is a line about a file that cannot be loaded, or empty.
+    """
     changed = {bare(name): name for name in versions}
-    known = {changed[use.package] for use in found if use.package in changed}
-    ties = [(changed[use.package], _tie(use, servers)) for use in found if use.package in changed]
+    used = [use for use in found if use.package in changed]
+    ties = [(changed[use.package], "dependency" if use.is_distant else use.why) for use in used]
     for one in suspects.rank(rows, versions, None):
-        known.add(one.name)
-        if one.why in ("unit", "configuration", "script") or suspects.is_interpreter(one.name):
-            ties.append((one.name, "server" if one.why == "neighbour" else one.why))
-        else:  # such as a package that only has the name of the service's language
-            ties.append((one.name, "server" if one.why == "neighbour" else "dependency"))
-    points = clue is not None and error_causes.points_at_its_cause(clue.line)
-    # The trace of each crash has these.
-    common = {use.package for use in found if use.why == "library" and use.is_distant}
-    for one in suspects.rank(rows, versions, clue):
-        if one.name in known and (one.why == "named" or (one.why == "logged" and bare(one.name) not in common)):
-            is_named = points and one.why == "named" and bare(one.name) not in suspects.BY_WORDS
-            ties.append((one.name, "named" if is_named else "logged"))
-    ties += [(name, "logged") for name, why in ties if why == "dependency" and clue and _speaks_of(clue.line, name)]
-    return [Suspect(name=name[:255], version=versions[name][:255], why=why) for name, why in ties if why]
+        if one.why in ("unit", "configuration", "script"):
+            ties.append((one.name, one.why))
+        elif one.why != "neighbour":
+            ties.append((one.name, one.why if suspects.is_interpreter(one.name) else "dependency"))
+    named = {changed.get(row.removeprefix("named ")) for row in rows if row.startswith("named ")}
+    if library := _MISSING_LIBRARY.search(error):  # a file that is gone has no owner
+        named |= {one.name for one in suspects.rank([], versions, _as_clue(library[0])) if one.why == "named"}
+    ties += [(name, "named") for name, _ in ties if name in named]
+    return [Suspect(name=name[:255], version=versions[name][:255], why=why) for name, why in ties]
 
 
-def _speaks_of(line: str, package: str) -> bool:
-    """Return whether an error has the word for a library, as ``SSL_accept`` has for ``libssl3``."""
-    library = re.match(r"lib([a-z]{3,})", package)
-    if library is None or library[1] == "systemd":
-        return False
-    words = "(open)?ssl|(gnu)?tls" if library[1] in ("ssl", "gnutls") else library[1]
-    return re.search(rf"(?i)(?<![a-z/.])({words})(?![a-z/])", line) is not None
-
-
-def _tie(use: uses.Use, servers: Sequence[str]) -> str:
-    """Return how a package is tied to a symptom; the libraries of another service are not."""
-    if use.user in servers:
-        return "server" if use.why in ("unit", "module") else ""
-    return "dependency" if use.is_distant else use.why
+def _as_clue(line: str) -> SavedEvidence | None:
+    return SavedEvidence(subject="", kind="log", text="", line=line) if line else None
 
 
 def _of_containers(updates: Baseline, leads: Leads) -> list[Suspect]:
-    names = [name for name in (*leads.services, *leads.servers) if name.startswith(CONTAINER)]
+    """Return the updated images of some containers, and the updates of their engine."""
+    names = [name for name in leads.services if name.startswith(CONTAINER)]
     if not names:
         return []
     present = [updates.before.containers[name] for name in names if name in updates.before.containers]
@@ -137,29 +117,9 @@ def _of_containers(updates: Baseline, leads: Leads) -> list[Suspect]:
         if any(name.startswith(CONTAINER + image.project) for name in names)
         or any(image.image_id.startswith(one.image_id) for one in present)
     ]
-    updates = replace(updates, images=images)
-    own = {one.name for one in container_suspects.find(updates, updates.before, leads.services) if one.why == "unit"}
-    line = leads.clue.line if leads.clue else ""
-    found = []
-    for one in container_suspects.find(updates, updates.before, names):
-        why = "server"
-        if one.name in own:  # all code of a container is that of its image
-            why = "named" if error_causes.is_defect(line) else "unit"
-        elif one.why == "runtime" and _names_engine(line, one.name):
-            why = "named"
-        elif own and one.why == "neighbour" and not leads.may_be_relayed:
-            continue
-        found.append(replace(one, why=why))
-    return found
-
-
-def _names_engine(line: str, package: str) -> bool:
-    return any(re.search(words, line) and re.search(names, package) for words, names in _OF_ENGINE.items())
-
-
-def _of_application(application: Suspect, leads: Leads) -> Suspect:
-    """Return an application of an updater; only its name tells which service is its own."""
-    if application.why != UPDATER or any(updater_suspects.is_its(application, name) for name in leads.services):
-        return application
-    is_served = not updater_suspects.serve_only_themselves(leads.services)
-    return replace(application, why="module" if is_served else "server")
+    found = container_suspects.find(replace(updates, images=images), updates.before, names)
+    # Each packaged file of a container comes with its image.
+    is_named = names == leads.services and load_errors.is_packaged(load_errors.failed_file(leads.line))
+    why = "named" if is_named else "unit"
+    own = [replace(one, why=why) for one in found if one.why == "unit"]
+    return [*own, *(replace(one, why="dependency") for one in found if one.why == "runtime")]

@@ -47,9 +47,6 @@ class Course:
     is_visited: bool = False
     #: The failures, with the error lines of one moment counted once.
     occasions: int = 0
-    #: The uses before the first failure, in stretches that no patch divides: the time of the last, and their number.
-    earlier_uses: tuple[tuple[int, int], ...] = ()
-    later_uses: int = 0
     #: The masked error lines that coincide with the failures; new kinds come first.
     errors: tuple[str, ...] = ()
 

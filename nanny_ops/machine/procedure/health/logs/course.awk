@@ -1,13 +1,6 @@
-# The course of a subject's failures since the patch: their result, their occasions, the use before them, and the
-# error lines that coincide with them.
+# The course of a subject's failures since the patch: their result, their occasions, and the error lines that
+# coincide with them.
 
-# A use is a success of a route, or a request or a second with other lines in any log of a service.
-function note_use(of, is_visit,    second) {
-    if (period != "since") return
-    second = int(moment)
-    if (!((of, second) in uses)) { use_at[of, ++used_seconds[of]] = second; uses[of, second] = 0; stretch_at[second] = stretch }
-    uses[of, second] += is_visit
-}
 # The seconds of one restart are one occasion. A stop may disturb each service, which an empty name stands for.
 function note_restart(of, seconds,    second, first) {
     if (period != "since") return
@@ -93,19 +86,9 @@ function occasions_of(id, of,    i, second, first, taken, total, job) {
     job = "job\t" of "\t\t" of SUBSEP "since"; i = good[job] + bad[job]
     return of in is_job && i && i < total ? i : total
 }
-# Return the uses from the first failure on, and "TIME:USES" for each earlier stretch between our own patches and checks.
-function uses_around(of, first,    i, second, amount, later, sum, last, part, text) {
-    for (i = used_seconds[of]; i; i--) {
-        second = use_at[of, i]; amount = uses[of, second] ? uses[of, second] : 1; part = stretch_at[second]
-        if (second >= first) later += amount
-        else if (!restart_at(of, second)) { sum[part] += amount; if (second > last[part]) last[part] = second }
-    }
-    for (part in sum) text = text sprintf(" %.0f:%d", last[part], sum[part])
-    return later + 0 "\t" text
-}
 function course_row(id, signal, n,    occasions, of, second, is_visited) {
     occasions = signal == "error_line" ? occasions_of(id, services[n]) : bad[id, "since"]
     of = signal == "request" || signal == "job" ? id : services[n]
     second = int(failure_at[n]); is_visited = visits[of, second] > 0 || visits[of, second - 1] > 0 || server_errors[second] > 0
-    return "\ncourse\t" results[n] "\t" (id in is_group ? "group " : "") "" (is_visited ? "visited" : "") "\t" occasions "\t" uses_around(of, int(first_bad[id, "since"]))
+    return "\ncourse\t" results[n] "\t" (id in is_group ? "group " : "") "" (is_visited ? "visited" : "") "\t" occasions
 }

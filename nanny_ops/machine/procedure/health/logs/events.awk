@@ -8,10 +8,8 @@ BEGIN {
     own_spans = split(own, span, " ")
 }
 # Return "before", "since", or nothing for a time that is too old, or within the patch or one of our own checks.
-# Sets "stretch" to the number of those that have ended.
 function period_of(time,    i) {
-    stretch = 0
-    for (i = 1; i < own_spans; i += 2) if (time > span[i + 1] + 0) stretch++; else if (time >= span[i] + 0) return ""
+    for (i = 1; i < own_spans; i += 2) if (time >= span[i] + 0 && time <= span[i + 1] + 0) return ""
     if (time < began) return time >= oldest ? "before" : ""
     return time >= since && time < now + 300 ? "since" : ""
 }
@@ -25,7 +23,7 @@ function begin_event(time) {
 function key(ability, subject) { return ability "\t" source "\t" subject }
 function succeed(id) {
     success_id[++successes] = id; success_at[successes] = moment
-    if (period == "before") worked[id]++; else note_use(id, 1)
+    if (period == "before") worked[id]++
 }
 # Whether a failure counts is decided at the end, by the rule with this name in tallies.awk.
 function fail(id, rule, text, is_certain, result) {
@@ -146,9 +144,10 @@ function see_crash(text,    lower) {
 # PAM and its server may write to different logs, so a login counts for the whole service.
 function login_key(from, who) { if (from !~ /^\t/) sub(/\t.*/, "", from); return from SUBSEP who }
 function note_login(who,    id) { id = login_key(source, who); if (who != "" && moment > last_login[id]) last_login[id] = moment }
-# The last file of a traceback may lead to the package.
-function is_frame(text) {
-    if (!sub(/^ *File "/, "", text)) return 0
+# The last file of a traceback may lead to the package. The line after a frame is source code, whatever words it has.
+function is_frame(text,    is_source) {
+    is_source = follows_frame[source]; follows_frame[source] = sub(/^ *File "/, "", text)
+    if (!follows_frame[source]) return is_source && text !~ /^ *[A-Za-z][A-Za-z0-9._]*(:|$)/
     sub(/".*/, "", text); frames[source] = text ~ /^\// ? text : ""
     return 1
 }
@@ -207,5 +206,5 @@ function see(time, text) {
     if (is_ignored[owner] || index(text, "nanny-ops") || index(text, "nanny_ops")) return
     lines[source, period]++; is_read[source] = 1
     find_client(text, time)
-    if (is_request(text)) { note_use(service, status < 400); see_request(text) } else { note_use(service, 0); see_words(text) }
+    if (is_request(text)) see_request(text); else see_words(text)
 }

@@ -19,7 +19,6 @@ MAX_LIST, MAX_SPANS = 700, 30
 #: Unwatched jobs that are named.
 MAX_NAMED = 5
 _SIGNALS = set(get_args(Signal)) - {"work"}
-_USES = re.compile(r"([0-9]{1,10}):([0-9]{1,10})")
 _COUNTS = re.compile(r"[0-9]{1,10}( [0-9]{1,10}){9}")
 _UNREAD = {
     "failed": "A log could not be read: {}.",
@@ -92,8 +91,8 @@ def read(answer: QueryResult) -> Reading:
                 names = cast("Signal", signal), owner, log, subject
                 before.append(Events(*names, _counts(old)))
                 since.append(Events(*names, _counts(new), masked_text(quote).strip()))
-            case ["course", result, flags, occasions, later, earlier] if since:
-                courses[since[-1].key] = _course(result, flags, occasions, later, earlier)
+            case ["course", result, flags, occasions] if since:
+                courses[since[-1].key] = _course(result, flags, occasions)
             case ["error", line] if since and (course := courses.get(since[-1].key)):
                 courses[since[-1].key] = replace(course, errors=(*course.errors[:5], masked_text(line).strip()))
             case ["unread", reason, name] if reason in _UNREAD:
@@ -109,15 +108,13 @@ def read(answer: QueryResult) -> Reading:
     return Reading(_happened(before), _happened(since), unread, sampled, time, _unwatched(rows), courses)
 
 
-def _course(result: str, flags: str, occasions: str, later: str, earlier: str) -> Course:
+def _course(result: str, flags: str, occasions: str) -> Course:
     return Course(
         status=number(result),
         result="" if number(result) else result,
         is_group="group" in flags,
         is_visited="visited" in flags,
         occasions=number(occasions),
-        earlier_uses=tuple(sorted((int(time), int(uses)) for time, uses in _USES.findall(earlier))),
-        later_uses=number(later),
     )
 
 

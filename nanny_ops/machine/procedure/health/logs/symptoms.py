@@ -1,6 +1,5 @@
 """Say of each subject in the logs whether it fails since a patch, works, or has not been used."""
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
@@ -30,7 +29,6 @@ REPEATED = 2
 FREQUENT = 100
 #: Seconds that one burst of restarts may take.
 BURST = 300
-_PATH = re.compile(r"(?<![\w/])/(?:usr|opt|lib|bin|sbin|etc|srv|root|home|var/www)/[\w.+/-]*\w")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -47,14 +45,12 @@ class Symptom:
     text: str
     before_text: str
     quote: str
-    #: The files that its errors name.
-    paths: tuple[str, ...]
     counts_before: Counts
     counts_since: Counts
     #: The prevailing HTTP status of the failures; 0 if they have none.
     status: int = 0
-    #: When it is last known to have worked before this trouble; before the patch, or 0, if the first use has failed.
-    worked_at: int = 0
+    #: How systemd says that it ended, such as ``signal SEGV``; empty if systemd does not say.
+    result: str = ""
     #: The masked error lines that coincide with the failures, the most telling first.
     errors: tuple[str, ...] = ()
 
@@ -82,7 +78,7 @@ def symptoms(
     told = Counter[tuple[str, str]]()
     for state, before, events in judged:
         course = _course(events, reading)
-        symptom = _symptom(before, events, course, state, later_patches)
+        symptom = _symptom(before, events, course, state)
         if state == "fails" and symptom.ability in ("request", "error_line"):
             service = symptom.ability, events.owner or events.log
             told[service] += 1
@@ -170,7 +166,7 @@ def _was_brief(exits: Events, reading: Reading) -> bool:
     return counts.last_bad - counts.first_bad < BURST and max(successes, default=0) > counts.last_bad + BURST
 
 
-def _symptom(before: Counts, events: Events, course: Course, state: State, later_patches: Sequence[int]) -> Symptom:
+def _symptom(before: Counts, events: Events, course: Course, state: State) -> Symptom:
     errors = _errors(events, course)
     text, before_text = _sentences(before, events, course)
     return Symptom(
@@ -182,11 +178,10 @@ def _symptom(before: Counts, events: Events, course: Course, state: State, later
         text=text,
         before_text=before_text,
         quote=_quote(events, course, errors),
-        paths=tuple(dict.fromkeys(_PATH.findall(" ".join(errors))))[:10],
         counts_before=before,
         counts_since=events.counts,
         status=course.status,
-        worked_at=onset.worked_at(before, events, course, later_patches),
+        result=course.result,
         errors=errors,
     )
 

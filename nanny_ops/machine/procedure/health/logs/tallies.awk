@@ -40,6 +40,12 @@ function counts(n) {
     if (rules[n] == "refusal") return !is_stranger(n) && (clients[n] != "" || is_new(n))
     return request_counts(n)
 }
+# Of two results that have both repeated, the later one prevails, so that an old failure does not hide a new one.
+function prevails(id, result,    old, enough) {
+    old = prevailing[id]; enough = id ~ /^job/ ? 1 : 3
+    if (with_result[id, result] < enough || with_result[id, old] < enough) return with_result[id, result] >= with_result[id, old]
+    return failure_at[last_failure[id, result]] >= failure_at[last_failure[id, old]]
+}
 function count_failure(n, id,    at) {
     at = id SUBSEP period_at(failure_at[n]); subjects[id] = 1
     counted[++total] = at; counted_at[total] = failure_at[n]; sure[at] += certain[n]
@@ -48,7 +54,8 @@ function count_failure(n, id,    at) {
     if (failure_at[n] < began) return
     failure_of[id, bad[at]] = n
     if (failure_at[n] > failure_at[last_failure[id, results[n]]]) last_failure[id, results[n]] = n
-    if (++with_result[id, results[n]] >= with_result[id, prevailing[id]]) prevailing[id] = results[n]
+    with_result[id, results[n]]++
+    if (prevails(id, results[n])) prevailing[id] = results[n]
 }
 function count_successes(    n, id, at) {
     for (n = 1; n <= successes; n++) if ((id = success_id[n]) != "") {

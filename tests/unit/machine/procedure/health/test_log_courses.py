@@ -43,9 +43,10 @@ def test_each_route_has_its_prevailing_status_and_its_own_error(tmp_path: Path) 
     write(tmp_path / "var/log/nginx/access.log", access)
     write(tmp_path / "var/log/nginx/error.log", errors)
     app, page = failing(tmp_path)
-    assert (app.status, len(app.errors), app.paths, app.worked_at) == (502, 1, (), PATCH - 60)
+    assert (app.status, len(app.errors)) == (502, 1)
     assert app.quote.endswith('(111: Connection refused), client: *, server: , upstream: "http://127.0.0.1:8000/"')
-    assert (page.status, page.paths) == (404, ("/srv/www/page",))
+    assert (page.status, len(page.errors)) == (404, 1)
+    assert '"/srv/www/page"' in page.quote
 
 
 def test_a_childs_line_explains_the_next_request_and_a_constant_error_does_not(tmp_path: Path) -> None:
@@ -55,24 +56,16 @@ def test_a_childs_line_explains_the_next_request_and_a_constant_error_does_not(t
     assert [one.errors for one in failing(tmp_path, "request")] == [(error,)]
 
 
-@pytest.mark.parametrize(
-    ("results", "worked_at"), [("-----", -60), ("++-----", 1), ("++-" * 6, -60), ("+" * 25 + "-+" * 12 + "-", 24)]
-)
-def test_a_route_has_worked_only_beyond_chance(tmp_path: Path, results: str, worked_at: int) -> None:
-    since = (at([second], request("/a", 200 if mark == "+" else 500)) for second, mark in enumerate(results))
-    write(tmp_path / "var/log/app.log", at(BEFORE, request("/a", 200)) + "".join(since))
-    assert [one.worked_at - PATCH for one in failing(tmp_path)] == [worked_at]
+def test_a_new_status_prevails_over_a_more_frequent_old_status(tmp_path: Path) -> None:
+    since = at(range(1, 40), request("/a", 403)) + at(range(50, 53), request("/a", 500))
+    write(tmp_path / "var/log/app.log", at(BEFORE, request("/a", 200)) + since)
+    assert [one.status for one in failing(tmp_path)] == [500]
 
 
-@pytest.mark.parametrize(("first_use", "patches", "worked_at"), [(195, [], 0), (0, [], 199), (0, [194], 185)])
-def test_an_error_began_with_the_first_use_unless_other_logs_show_much_use(
-    tmp_path: Path, first_use: int, patches: list[int], worked_at: int
-) -> None:
-    write(tmp_path / "var/log/app/access.log", at(range(first_use, 301, 5), request("/a", 200)))
-    write(tmp_path / "var/log/app/error.log", at(range(200, 301, 10), "%F %T ERROR bad checksum"))
-    logs = reading.read(look(tmp_path, own_checks=[(PATCH + 190, PATCH + 194)]))
-    found = symptoms.symptoms(logs, later_patches=[PATCH + second for second in patches])[0]
-    assert (found.state, found.worked_at) == ("fails", worked_at and PATCH + worked_at)
+def test_the_source_code_in_a_traceback_is_no_error_line(tmp_path: Path) -> None:
+    frame = '  File "/srv/app.py", line 8, in run\n    rv = self.handle_user_exception(e)'
+    write(tmp_path / "var/log/app.log", at(SINCE, f"%F %T Traceback:\n{frame}\nValueError: bad value"))
+    assert [one.quote for one in failing(tmp_path)] == ["ValueError: bad value in /srv/app.py"]
 
 
 APP, INIT = "%FT%TZ guest app[9]: ", "%FT%TZ guest systemd[1]: "

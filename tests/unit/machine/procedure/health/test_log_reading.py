@@ -42,7 +42,7 @@ def test_each_recorded_fault_is_found_and_nothing_private_leaves_the_guest(tmp_p
     assert not [word for word in ("192.0.2", "203.0.113", "hunter2", "anna@", "shop.test") if word in result.output]
     by_subject = {one.subject: one for one in symptoms.symptoms(reading.read(result))}
     assert "No module named 'barcode'" in by_subject["export.service"].quote
-    assert by_subject["GET /notes/"].paths == ("/var/www/html/notes/index.php",)
+    assert "/var/www/html/notes/index.php" in " ".join(by_subject["GET /notes/"].errors)
 
 
 @pytest.mark.parametrize("until", ["sound", "bad_patch"], ids=["only strangers", "strangers and clients"])

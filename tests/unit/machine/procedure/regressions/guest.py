@@ -28,6 +28,8 @@ class Guest(Week):
         #: The rows that further scripts print, and the start of the service's process.
         self.rows: dict[str, list[str]] = {}
         self.started = 0
+        #: How and when the service's process has ended, and the error that the logs have for the failed runs.
+        self.result, self.exit_status, self.ended, self.quote = "success", 0, 0, ""
         self.timeouts: set[str] = set()
         self.scripts: list[str] = []
         self._usual, self.play.target.one = self.play.target.one, self._answer
@@ -47,6 +49,10 @@ class Guest(Week):
     def run_job(self, *, works: bool) -> None:
         self.runs.append((self.after(HOUR).now(), works))
 
+    def end_service(self, result: str, exit_status: int, line: str = "") -> None:
+        self.state, self.result, self.exit_status, self.ended = "failed", result, exit_status, self.now()
+        self.rows["evidence"] = ["", "--", line, f"{APP}: Failed with result '{result}'."]
+
     def read_logs(self, began: int) -> reading.Reading:
         def counted(runs: list[tuple[int, bool]]) -> list[Events]:
             good, bad = ([time for time, works in runs if works is result] for result in (True, False))
@@ -54,7 +60,7 @@ class Guest(Week):
             streak = [time for time in bad if time > last_good]
             times = {"first_bad": min(bad, default=0), "streak_began": min(streak, default=0)}
             counts = Counts(len(good), len(bad), len(bad), len(streak), last_good=last_good, last_bad=last_bad, **times)
-            return [Events(*self.logged, counts)] if runs else []
+            return [Events(*self.logged, counts, self.quote)] if runs else []
 
         before = [run for run in self.runs if run[0] < began]
         return reading.Reading(counted(before), counted(self.runs[len(before) :]), time=self.now())
@@ -64,8 +70,9 @@ class Guest(Week):
         sub = {"active": "running", "failed": "failed", "inactive": "dead"}[state]
         service = "" if state == "inactive" else f"service {APP} {sub} app {APP}\n"
         self.play.target.serving = f"{service}end {self.system}\n"
-        started = time.strftime("%a %F %T UTC", time.gmtime(self.started)) if self.started else ""
-        unit = [APP, APP, "simple", state, sub, "success", self.file_state, "loaded", "0", "7", started, *[""] * 10]
+        times = [time.strftime("%a %F %T UTC", time.gmtime(at)) if at else "" for at in (self.started, self.ended)]
+        unit = [APP, APP, "simple", state, sub, self.result, self.file_state, "loaded", "0", "7", *times]
+        unit += [str(self.exit_status), *[""] * 8]
         uses = [f"{APP} unit app 0", f"{JOB} called tool 0"]
         packages = [f"package {name} {version}" for name, version in self.versions.items()]
         rows = {
@@ -73,6 +80,7 @@ class Guest(Week):
             "changes": [f"now {self.now()}", *packages, *self.edits, "end"],
             "uses": [row for row in uses if {"--all", row.split()[0]} & set(argv)],
             "last_words": [self.last_words],
+            "own_files": ["owner app"] if f"unit={APP}" in argv else [],
             "sources": argv[5:6],
             **self.rows,
         }

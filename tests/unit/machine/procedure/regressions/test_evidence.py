@@ -1,108 +1,120 @@
-"""The evidence that a node gathers for a symptom, and the blame that follows from it."""
+"""The facts that a node gathers for a symptom, and the cause that follows from them."""
+
+import signal
+from dataclasses import replace
 
 import pytest
 
-from nanny_ops.diagnosis import blame
+from nanny_ops.diagnosis import failure_cause
 from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.uses import Use
 from nanny_ops.machine.procedure.regressions import faults, ledger, used_updates
+from nanny_ops.machine.procedure.regressions.period import PeriodStore
 from nanny_ops.machine.procedure.regressions.readings import Readings
-from nanny_ops.protocol.patch_report import SavedEvidence
 from nanny_ops.protocol.regression import ENDED, FAILS, UNUSED
 from tests.unit.machine.procedure.regressions.guest import APP, DAY, HOUR, JOB, Guest
 
 NO_NAS = "curl: (7) Failed to connect to nas port 8080 after 0 ms: Couldn't connect to server"
+BAD_OPTION = "tool: unrecognized option '--by-name'"
+MODULE = "/usr/lib/python3/dist-packages/tool/core.py"
+SEGV = f"{APP}: Main process exited, code=dumped, status=11/SEGV"
 
 
-def fail_with(guest: Guest, line: str, earlier: str = "") -> None:
-    guest.rows["evidence"] = [earlier, "--", f"Starting {JOB}...", line, f"{JOB}: Failed with result 'exit-code'."]
+def fail_with(guest: Guest, line: str) -> None:
+    guest.rows["evidence"] = ["", "--", f"Starting {JOB}...", line, f"{JOB}: Failed with result 'exit-code'."]
+    guest.quote = line.splitlines()[-1]
     guest.run_job(works=False)
 
 
+def test_a_job_that_fails_at_its_first_run_is_a_fact_that_no_control_plane_blames_on_an_update(guest: Guest) -> None:
+    fail_with(guest, NO_NAS)
+    found = guest.firm()[JOB]
+    assert (found.quote, found.failures, failure_cause.direct(found)) == (NO_NAS, 1, None)
+    assert found.is_weak
+    assert found.other_cause
+    assert found.is_cause_certain
+
+
+@pytest.mark.safeguard
 @pytest.mark.parametrize(
-    ("line", "around", "level", "words"),
+    ("path", "error", "cause"),
     [
-        ("tool: unrecognized option '--by-name'", "", "regression", "first use"),
-        ("curl: (35) OpenSSL: error:0A000410:SSL routines::sslv3 alert handshake failure", "", "regression", "first"),
-        (f"{NO_NAS}\n{JOB}: Main process exited, code=dumped, status=11/SEGV", "", "regression", "first use"),
-        ("TypeError: fetch failed: connect ECONNREFUSED", "", "note", "could not be reached"),
-        ("cat: /run/a/out: No such file or directory", "absent {now} /run/a/out", "suspicion", "does not exist"),
-        (NO_NAS, "", "note", "could not be reached"),
-        ("curl: (6) Could not resolve host: nas", "", "note", "resolved"),
-        ("curl: (60) SSL certificate problem: certificate has expired", "", "note", "expired"),
-        ("tar: /backup/a.tar: Cannot write: No space left on device", "", "note", "full"),
-        ("tar: /backup/a.tar: Wrote only 4096 of 10240 bytes", "full /backup", "note", "/backup is full"),
-        ("tool: failed", "full /backup", "regression", "first use"),
-        ("tool: failed", "full /", "suspicion", "/ is full"),
-        (f"{JOB}: Main process exited, code=killed, status=9/KILL", "", "note", "killed"),
-        ("cat: /srv/in/a: No such file or directory", "absent 1 /srv/in/a", "note", "/srv/in/a does not exist"),
-        ("cat: /usr/share/a: No such file or directory", "absent 1 /usr/share/a", "regression", "first use"),
-        ("cat: /etc/b/a: No such file or directory", "absent {now} /etc/b/a", "note", "does not exist"),
-        ("cat: /srv/a: Permission denied", "present {now} 1 /srv/a", "note", "may not use /srv/a"),
-        ("cat: /srv/a: Permission denied", "present 1 1 /srv/a", "suspicion", "permission"),
-        ("ImportError: cannot import name 'url_quote'", "edited {now} /opt/a/b.dist-info", "note", "b.dist-info"),
-        ("ImportError: cannot import name 'url_quote'", "edited 1 /opt/a/b.dist-info", "regression", "first use"),
+        (MODULE, "ModuleNotFoundError: No module named 'six'", ["tool 2"]),
+        (MODULE, "TypeError: expected string or bytes-like object", []),
+        ("/usr/local/bin/export.py", f"ImportError: cannot import name 'lod' from 'tool' ({MODULE})", []),
     ],
 )
-def test_a_first_run_that_fails_blames_the_patch_unless_something_else_explains_it(
-    guest: Guest, line: str, around: str, level: str, words: str
+def test_an_exception_has_a_cause_only_if_an_updated_file_cannot_be_loaded(
+    guest: Guest, path: str, error: str, cause: list[str]
 ) -> None:
-    guest.rows["other_causes"] = [around.format(now=guest.now())]
-    fail_with(guest, line)
-    found = guest.judged(JOB)
-    assert found.level == level
-    assert words in found.reason
+    guest.rows["owners"] = ["named tool"]
+    fail_with(guest, f'Traceback (most recent call last):\n  File "{path}", line 1\n    import six\n{error}')
+    assert guest.cause(JOB) == cause
 
 
-def test_an_error_explains_a_failure_although_the_log_has_had_it_before(guest: Guest) -> None:
-    fail_with(guest, NO_NAS, earlier=f"{NO_NAS}\n{JOB}: Failed with result 'exit-code'.")
-    assert guest.judged(JOB).level == "note"
+def test_a_crash_of_an_updated_program_marks_only_its_update_for_an_older_control_plane(guest: Guest) -> None:
+    guest.rows["uses"] = [f"{APP} unit app 0", f"{APP} module other 0"]
+    guest.edits = ["source app app", "source other other"]
+    guest.patch(app="3", other="3")
+    guest.end_service("core-dump", signal.SIGSEGV, SEGV)
+    assert guest.cause(APP) == ["app 3"]
+    found = guest.firm()[APP]
+    assert (found.is_weak, found.other_cause, found.patch_id) == (False, "", "job-2")
+    assert [one.name for one in found.suspects if not one.has_worked] == ["app"]
 
 
-def test_an_error_that_good_runs_have_too_explains_nothing(guest: Guest) -> None:
-    chronic = "sudo: unable to resolve host web: Name or service not known"
-    fail_with(guest, chronic, earlier=f"{chronic}\nFinished {JOB}.")
-    assert guest.judged(JOB).level == "regression"
+@pytest.mark.safeguard
+@pytest.mark.parametrize("case", ["kill", "full disk", "edit", "another program", "words only"])
+def test_the_end_of_an_updated_service_has_no_cause_unless_its_own_program_crashed(guest: Guest, case: str) -> None:
+    line = f"write failed: No space left on device\n{SEGV}" if case == "full disk" else SEGV
+    result, status = {"kill": ("signal", 9), "words only": ("exit-code", 1)}.get(case, ("core-dump", 11))
+    guest.end_service(result, status, line)
+    if case == "edit":
+        guest.edits = [f"edited {guest.now()} /etc/app/app.conf"]
+    elif case == "another program":
+        guest.rows["own_files"] = []
+    assert guest.cause(APP) == []
 
 
-def test_a_peer_that_was_away_hides_no_fault_that_shows_afterwards(guest: Guest) -> None:
-    fail_with(guest, NO_NAS)
-    assert guest.judged(JOB).level == "note"
-    fail_with(guest, "tool: unrecognized option '--by-name'")
-    assert guest.judged(JOB).level == "regression"
-
-
-def test_a_job_that_had_worked_with_an_update_and_an_edit_blames_neither(guest: Guest) -> None:
-    guest.edits = [f"edited {guest.now()} /etc/export.conf"]
-    for works in (True, False, False, False):
-        guest.run_job(works=works)
-    assert guest.judged(JOB) == blame.Blame("note", blame.HAD_WORKED)
-
-
-@pytest.mark.parametrize(("path", "level"), [("/etc/app/app.conf", "note"), ("/etc/apparmor.d/other", "regression")])
-def test_only_an_edit_of_its_own_settings_explains_the_end_of_a_service(guest: Guest, path: str, level: str) -> None:
-    guest.versions["plugin"] = "1"
-    guest.edits, guest.state = [f"edited {guest.now()} {path}"], "failed"
-    assert guest.judged(APP).level == level
-
-
-def test_an_edit_after_the_first_failure_explains_nothing(guest: Guest) -> None:
-    guest.run_job(works=False)
-    guest.edits = [f"edited {guest.after(HOUR).now()} /etc/export.conf"]
-    assert [one.name for one in guest.firm()[JOB].later_changes] == ["/etc/export.conf"]
-
-
-@pytest.mark.parametrize(("has_run_anew", "level"), [(False, "regression"), (True, "note")])
-def test_a_service_that_kept_running_first_uses_a_module_at_its_next_start(
-    guest: Guest, has_run_anew: bool, level: str
-) -> None:
-    guest.started, guest.rows["uses"] = guest.now(), [f"{APP} module other 0"]
-    guest.patch(other="3")
-    guest.started = guest.after(DAY).now()
-    if has_run_anew:
-        guest.check()
+def test_a_service_that_is_gone_without_a_log_line_is_reported_with_its_own_update(guest: Guest) -> None:
     guest.state = "failed"
-    assert guest.judged(APP).level == level
+    guest.check()
+    found = guest.firm()[APP]
+    assert (found.quote, found.failures, failure_cause.is_outage(found)) == ("", 2, True)
+    assert [one.name for one in failure_cause.own_updates(found)] == ["app"]
+    assert failure_cause.direct(found) is None
+
+
+@pytest.mark.parametrize("case", ["first start", "has run", "edit before the patch", "edit of another service"])
+def test_a_failed_start_has_a_cause_only_with_an_untried_update_and_unchanged_settings(guest: Guest, case: str) -> None:
+    guest.started = guest.now()
+    edited = guest.after(HOUR).now()
+    guest.after(9 * DAY).patch(app="3")
+    if case == "has run":
+        guest.started = guest.now()
+        guest.check()
+    elif case != "first start":
+        guest.edits = [f"edited {edited} /etc/{'app' if 'patch' in case else 'apparmor.d'}/local.conf"]
+    guest.started = guest.after(DAY).now()
+    guest.end_service("exit-code", 1, "fatal: no cipher is available")
+    assert guest.cause(APP) == (["app 3"] if case in ("first start", "edit of another service") else [])
+
+
+def test_an_open_symptom_begins_again_with_another_error_but_not_with_a_known_error(guest: Guest) -> None:
+    began = []
+    for line in (NO_NAS, NO_NAS.replace("0 ms", "7 ms"), BAD_OPTION, NO_NAS):
+        fail_with(guest, line)
+        began.append(guest.firm()[JOB].since)
+    assert began[0] == began[1] < began[2] == began[3]
+    assert (guest.firm()[JOB].quote, guest.firm()[JOB].failures) == (BAD_OPTION, 4)
+
+
+def test_an_open_symptom_of_an_earlier_release_is_not_reported_again(guest: Guest) -> None:
+    fail_with(guest, NO_NAS)
+    began = guest.firm()[JOB].since
+    PeriodStore(guest.play.directory, guest.play.node.vmid).write(replace(guest.period(), error_kinds={}))
+    fail_with(guest, NO_NAS)
+    assert guest.firm()[JOB].since == began
 
 
 @pytest.mark.parametrize(("is_end_seen", "pause"), [(True, 0), (False, 0), (True, 9 * DAY)])
@@ -119,18 +131,19 @@ def test_the_next_version_with_the_same_fault_is_found_at_its_first_run(
     guest.after(pause).patch(tool="3")
     guest.run_job(works=False)
     found = guest.firm()[JOB]
-    assert (found.state, [one.version for one in blame.judge(found).likely]) == (FAILS, ["3"])
+    assert (found.state, [one.version for one in found.suspects]) == (FAILS, ["3"])
 
 
-def test_an_update_that_a_downgrade_has_cleared_is_no_suspect_once_it_is_back(guest: Guest) -> None:
-    guest.run_job(works=False)
-    guest.check()
+def test_an_update_is_no_cause_once_the_failure_has_continued_without_it(guest: Guest) -> None:
+    guest.rows["owners"] = ["named tool"]
+    fail_with(guest, "/usr/bin/tool: symbol lookup error: /usr/lib/libtool.so.1: undefined symbol: run")
+    assert guest.cause(JOB) == ["tool 2"]
     guest.patch("downgrade", tool="1")
     guest.run_job(works=False)
     guest.check()
     guest.patch(tool="2")
     guest.run_job(works=False)
-    assert guest.judged(JOB) == blame.Blame("note", blame.CLEARED)
+    assert guest.cause(JOB) == []
 
 
 def test_the_earlier_days_count_although_the_patch_removes_their_log(guest: Guest) -> None:
@@ -146,25 +159,22 @@ def test_the_earlier_days_count_although_the_patch_removes_their_log(guest: Gues
 
 @pytest.mark.safeguard
 @pytest.mark.parametrize(
-    ("line", "owner", "ties"),
+    ("error", "owner", "ties"),
     [
-        ("undefined symbol in /usr/sbin/doord", "door", set()),
-        ("NameError: name 'x' is not defined in /usr/lib/parser.py", "parser", {"named", "module"}),
-        ("yaml.ScannerError: mapping values are not allowed in /usr/lib/parser.py", "parser", {"logged", "module"}),
-        ("SSL_accept error from a client", "libssl3", {"logged", "dependency"}),
-        ("cannot parse /etc/ssl/notes.txt", "libssl3", {"dependency"}),
-        ("invalid time zone", "tzdata", set()),
+        ("/usr/sbin/doord: undefined symbol: open", "door", set()),
+        ("SyntaxError: invalid syntax in /usr/lib/parser.py", "parser", {"named", "module"}),
+        ("error while loading shared libraries: libssl.so.3: cannot open", "libssl3", {"named", "dependency"}),
+        ("", "libssl3", {"dependency"}),
     ],
 )
-def test_an_error_only_ranks_the_updates_that_its_service_uses(line: str, owner: str, ties: set) -> None:
-    clue = SavedEvidence(subject=APP, kind="log", text=line, line=line)
+def test_an_error_names_only_an_update_that_its_service_uses(error: str, owner: str, ties: set) -> None:
     used = [Use(APP, "module", "parser", 0), Use(APP, "library", "libssl3", 20)]
-    found = used_updates.ranked([f"named {owner}"] if "/usr/" in line else [], used, [], {owner: "2"}, clue)
+    found = used_updates.tied([f"named {owner}"] if "/usr/" in error else [], used, {owner: "2"}, error)
     assert {one.why for one in found} == ties
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("script", ["evidence", "other_causes", "uses", "owners", "changes"])
+@pytest.mark.parametrize("script", ["evidence", "own_files", "uses", "owners", "changes"])
 def test_a_failed_reading_blames_nothing_and_is_repeated(guest: Guest, script: str) -> None:
     fail_with(guest, NO_NAS)
     guest.timeouts.add(script)
@@ -172,7 +182,7 @@ def test_a_failed_reading_blames_nothing_and_is_repeated(guest: Guest, script: s
     assert result.regressions == []
     assert JOB in result.unread[-1]
     guest.timeouts.clear()
-    assert "could not be reached" in guest.judged(JOB).reason
+    assert guest.firm()[JOB].quote == NO_NAS
 
 
 def test_a_symptom_waits_while_the_admins_edits_are_unknown(guest: Guest) -> None:
@@ -216,24 +226,11 @@ def test_a_fault_that_has_ended_does_not_grow_with_later_patches(guest: Guest) -
     assert [one.ended for one in faults.of(guest.period(), guest.now())] == [guest.runs[1][0]]
 
 
-@pytest.mark.parametrize(("action", "version", "likely"), [("downgrade", "1", ["other"]), ("upgrade", "3", [])])
-def test_only_a_downgrade_convicts_a_suspect(guest: Guest, action: str, version: str, likely: list) -> None:
-    guest.rows["uses"] = [f"{JOB} called tool 0", f"{JOB} called other 0"]
-    guest.edits = ["source tool tool", "source other other"]
-    guest.patch(tool="2.1", other="2.1")
-    guest.run_job(works=False)
-    guest.check()
-    guest.patch(action, other=version)
-    guest.run_job(works=True)
-    found = guest.judged(JOB)
-    assert [one.name for one in found.likely] == [one.name for one in found.held] == likely
-
-
-@pytest.mark.parametrize(("signal", "state"), [("job", UNUSED), ("error_line", ENDED)])
+@pytest.mark.parametrize(("kind", "state"), [("job", UNUSED), ("error_line", ENDED)])
 def test_earlier_failures_do_not_outlast_a_downgrade_that_the_guest_misdates(
-    guest: Guest, signal: str, state: str
+    guest: Guest, kind: str, state: str
 ) -> None:
-    guest.edits, guest.logged = [f"installed {guest.now() - DAY} tool"], (signal, JOB, "", JOB)
+    guest.edits, guest.logged = [f"installed {guest.now() - DAY} tool"], (kind, JOB, "", JOB)
     for _ in range(5):
         guest.run_job(works=False)
     assert [one.state for one in guest.check().regressions] == [FAILS]
@@ -249,15 +246,9 @@ def test_a_downgrade_clears_nothing_until_its_service_is_restarted(guest: Guest)
     guest.check()
     guest.patch("downgrade", app="1")
     guest.run_job(works=False)
-    assert [(one.name, one.is_cleared) for one in guest.judged("GET /").held] == [("app", False)]
+    assert [(one.name, one.is_cleared) for one in guest.firm()["GET /"].suspects] == [("app", False)]
     guest.started = guest.after(HOUR).now()
     assert guest.firm()["GET /"].state == UNUSED
     guest.run_job(works=False)
-    assert guest.judged("GET /").suspects == []
-
-
-def test_a_service_that_has_not_loaded_an_update_is_not_said_to_have_worked_with_it(guest: Guest) -> None:
-    guest.started, guest.rows["uses"] = guest.now(), [f"{APP} module other 0"]
-    guest.patch(other="3")
-    guest.state = "failed"
-    assert guest.judged(APP) == blame.Blame("note", blame.MAY_HAVE_WORKED)
+    found = guest.firm()["GET /"]
+    assert (found.state, found.suspects[0].still_runs, found.fails_every_request) == (FAILS, False, True)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.diagnosis import blame, blame_words
+from nanny_ops.diagnosis import foreign_words
 from nanny_ops.machine.investigation import patch_reading
 from nanny_ops.machine.procedure.regressions import changes
 from nanny_ops.machine.procedure.target_query import QueryResult
@@ -43,32 +43,37 @@ def test_a_foreign_update_is_named_with_its_installer(guest: Guest, installer: s
     guest.run_job(works=False)
     found = guest.firm()[JOB]
     assert (found.patch_id, found.later_changes) == ("job-1", [])
-    assert [(one.old_version, one.version) for one in blame.judge(found).likely] == [("2", "3")]
-    assert words in blame_words.line(found)
+    assert [(one.old_version, one.version) for one in found.suspects] == [("2", "3")]
+    assert words in foreign_words.installation("tool", found.suspects[0].foreign)
 
 
 def test_an_investigation_knows_it_before_any_check(guest: Guest) -> None:
     install(guest, "app")
     guest.state = "failed"
     (found,) = patch_reading.compared(guest.play.target, guest.period(), guest.play.now()).regressions
-    assert (found.subject, blame.judge(found).is_foreign) == (APP, True)
+    assert (found.subject, found.suspects[0].foreign.installer) == (APP, UNATTENDED)
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize("case", ["worked", "unused", "edited", "downgrade", "ours", "forged"])
-def test_an_innocent_foreign_update_is_not_blamed(guest: Guest, case: str) -> None:
+@pytest.mark.parametrize("case", ["unused", "downgrade", "ours", "forged"])
+def test_only_a_used_and_installed_update_of_another_installer_is_listed(guest: Guest, case: str) -> None:
     guest.run_job(works=True)
     installer = {"downgrade": "", "ours": changes.OURS}.get(case, UNATTENDED)
     install(guest, "other" if case == "unused" else "tool", "1" if case == "downgrade" else "3", installer)
-    if case == "worked":
-        guest.run_job(works=True)
-    elif case == "edited":
-        guest.edits.append(f"edited {guest.now()} /etc/export.conf")
-    elif case == "forged":
+    if case == "forged":
         guest.versions["tool"] = "2"
     for _ in range(3):
         guest.run_job(works=False)
-    assert guest.judged(JOB).level == "note"
+    assert not any(one.foreign for one in guest.firm()[JOB].suspects)
+
+
+@pytest.mark.parametrize(("is_edited", "cause"), [(False, ["app 3"]), (True, [])])
+def test_a_foreign_update_whose_service_does_not_start_is_the_cause(guest: Guest, is_edited: bool, cause: list) -> None:
+    guest.edits += [f"edited {guest.now()} /etc/app/local.conf"] * is_edited
+    install(guest, "app")
+    guest.started = guest.after(-HOUR).now()
+    guest.end_service("exit-code", 1, "fatal: no cipher is available")
+    assert guest.after(HOUR).cause(APP) == cause
 
 
 @pytest.mark.parametrize("days", [2, 20])
@@ -82,7 +87,7 @@ def test_a_patch_that_another_installer_has_left_nothing_to_do_is_observed(
         guest.run_job(works=False)
     assert guest.after(HOUR).run_patch(list).regression_check.patch_ids == ["job-2"]
     guest.run_job(works=False)
-    assert [one.version for one in guest.judged(JOB).likely] == ["3"]
+    assert [one.version for one in guest.firm()[JOB].suspects] == ["3"]
 
 
 def test_a_crash_that_a_further_version_brings_back_is_put_down_to_that(guest: Guest) -> None:
@@ -91,7 +96,7 @@ def test_a_crash_that_a_further_version_brings_back_is_put_down_to_that(guest: G
         install(guest, "app", version)
         for _ in range(3):
             guest.run_job(works=False)
-        assert [one.version for one in guest.judged(APP).likely] == [version]
+        assert [one.version for one in guest.firm()[APP].suspects] == [version]
         install(guest, "app", "1", "")
         assert guest.firm()[APP].state == ENDED
 
@@ -104,7 +109,7 @@ def test_the_version_that_a_downgrade_brings_back_is_not_blamed(guest: Guest, wa
     if was_checked:
         guest.check()
     install(guest, "tool", "2", "")
-    assert [one.version for one in guest.judged(JOB).suspects] == (["3"] if was_checked else [])
+    assert [one.version for one in guest.firm()[JOB].suspects] == (["3"] if was_checked else [])
 
 
 def test_a_guest_that_updates_itself_is_observed_before_its_first_update(guest: Guest) -> None:
@@ -113,7 +118,7 @@ def test_a_guest_that_updates_itself_is_observed_before_its_first_update(guest: 
     guest.after(HOUR).run_patch(list, f"nanny-note {caution}\n")
     install(guest, "tool", "3", "")
     guest.run_job(works=False)
-    assert guest.judged(JOB).is_foreign
+    assert guest.firm()[JOB].suspects[0].foreign
 
 
 def test_any_other_patch_with_nothing_to_do_is_not(guest: Guest) -> None:
@@ -126,7 +131,7 @@ def test_each_check_asks_apt_for_the_way_back_until_it_was_taken(guest: Guest) -
     guest.run_job(works=False)
     for answer, words in (("found tool=2", ["tool=2"]), ("none", []), ("", None), ("found tool=2;reboot", None)):
         guest.rows["old_versions"] = [answer]
-        assert guest.judged(JOB).first_foreign.foreign.old_versions == words
+        assert guest.firm()[JOB].suspects[0].foreign.old_versions == words
     install(guest, "tool", "2", "")
     guest.run_job(works=True)
     assert guest.firm()[JOB].state == ENDED

@@ -8,8 +8,6 @@ from nanny_ops.machine.procedure import target_query
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import Unit
 from nanny_ops.machine.procedure.regressions import stops
-from nanny_ops.machine.procedure.regressions.changes import Changes
-from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.target_query import QueryResult
 
 
@@ -28,12 +26,6 @@ def test_a_kill_for_lack_of_memory_is_no_stop(monkeypatch: pytest.MonkeyPatch, a
 def test_a_program_may_exit_with_an_error_at_a_stop(monkeypatch: pytest.MonkeyPatch, answer: str, stopped: set) -> None:
     monkeypatch.setattr(target_query, "run_queries", lambda _, asked: [QueryResult(code=0, output=answer)] * len(asked))
     assert stops.on_purpose(None, look("running", 0), look("exited", 1)) == stopped
-
-
-@pytest.mark.parametrize(("stopped", "is_lost"), [(set(), True), ({"docker.service"}, False)])
-def test_a_missing_engine_has_died_unless_the_admin_has_stopped_it(stopped: set, is_lost: bool) -> None:
-    seen = Seen(symptoms=[], changes=Changes(), look=Look(profile_rows=["end -"]), stopped=stopped)
-    assert seen.has_lost_engine is is_lost
 
 
 @pytest.mark.parametrize("other", [{"is_daemon": False}, {"exit_status": 1}, {"ended": 1002}, {"active": "failed"}])

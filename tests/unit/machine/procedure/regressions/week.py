@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from nanny_ops.diagnosis import blame
+from nanny_ops.diagnosis import failure_cause
 from nanny_ops.machine.interface.plan import Plan, RegressionPlan
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.regressions import check
@@ -54,14 +54,15 @@ class Week:
         return context.journal.facts.regression_check
 
     def firm(self) -> dict[str, Regression]:
-        """Run a check that reads everything, and return its firm regressions by their subjects."""
+        """Run a check that reads everything, and return its symptoms by their subjects."""
         result = self.check()
         assert result.unread == [], result.unread
-        return {one.subject: one for one in result.regressions if not one.is_weak}
+        return {one.subject: one for one in result.regressions}
 
-    def judged(self, subject: str) -> blame.Blame:
-        """Run a check, and return the blame for one of its symptoms."""
-        return next(blame.judge(one) for one in self.check().regressions if one.subject == subject)
+    def cause(self, subject: str) -> list[str]:
+        """Run a check, and return the versions against which one of its symptoms is direct evidence."""
+        found = failure_cause.direct(self.firm()[subject])
+        return [f"{one.name} {one.version}" for one in found.updates] if found else []
 
     def period(self) -> Period:
         return PeriodStore(self.play.directory, self.play.node.vmid).read()
