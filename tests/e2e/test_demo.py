@@ -165,7 +165,7 @@ def assert_the_story(shown: str) -> None:
     assert "Watches are shortened" in words, shown
     assert len(re.findall(r"(?m)^  \S+ on pve[123]: patched", shown)) == 5, shown
     assert "3 of 3 requests GET /export at demo-contacts have failed" in words, shown
-    assert "Its own package demo-contacts was updated to 1.4-2." in words, shown  # and not the application beside it
+    assert "cause is demo-contacts" not in words, shown  # a failed request is no direct evidence
     assert "nanny-ops patch downgrade 103 --search" in words, shown
     assert "demo-contacts uses" not in words, shown
     assert "Downgraded demo-contacts to 1.4-1." in words, shown

@@ -38,9 +38,8 @@ def play(stage: Stage, lab: Lab) -> None:
     stage.run("patch mail1 --dry-run")
     story = _story(stage)
     say("No cause is known, so 'nanny-ops status' states the facts and offers a search:")
-    for line in (*story.notes[:1], story.way_back):
-        say(textwrap.fill(line, WIDTH, initial_indent="  ", subsequent_indent="  "))
-    say("The admin can also test one update alone:")
+    say(textwrap.fill(" ".join([story.symptom, *story.notes[:1]]), WIDTH, initial_indent="  ", subsequent_indent="  "))
+    say(f"Before '{story.way_back}', the admin tests one update:")
     stage.show(f"patch downgrade mail1 {demo_contacts.NAME} --yes")
     time.sleep(AFTER_A_CHECK)
     contacts = demo_contacts.export(lab)

@@ -31,7 +31,8 @@ def of(own: FailureHistory, first: KnownRegression, named: str) -> Story:
     summary = [f"The failure began at {first.since:{_TIME}}."]
     if first.patched_at:
         summary.append(f"{own.name} was last patched at {first.patched_at:{_TIME}}.")
-    is_foreign = any(one.foreign and one.patch_id == symptom.patch_id for one in symptom.suspects)
+    of_patch = [one for one in symptom.suspects if one.patch_id == symptom.patch_id]
+    is_foreign = any(one.foreign for one in (first.cause.updates if first.cause else of_patch))
     further = [one for one in own.regressions if one is not first and one.is_current and one.is_covered_by(first)]
     by_hand = (
         f"After a repair by hand, 'nanny-ops patch {named} --dry-run' checks it again. "
