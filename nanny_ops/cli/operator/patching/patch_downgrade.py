@@ -44,7 +44,8 @@ VENDOR_HELP = "Include vendors' releases and Compose images, which may have migr
 Words = list[str] | None
 Search = Annotated[bool, typer.Option("--search", help="Find the faulty update by bisection.")]
 Run = Annotated[str | None, typer.Option("--run", metavar="COMMAND", help=RUN_HELP)]
-RunTimeout = Annotated[int, duration("Time limit for each run of the command.", "--run-timeout", low=1)]
+#: A search waits 30 minutes for each answer, so the command must end before that.
+RunTimeout = Annotated[int, duration("Time limit for each run of the command.", "--run-timeout", low=1, high=25 * 60)]
 Ask = Annotated[bool, typer.Option("--ask", help="With --search: test by hand, and answer after each step.")]
 
 

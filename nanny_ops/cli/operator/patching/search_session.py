@@ -34,6 +34,7 @@ class _Interrupts:
     are_allowed: bool = True
 
     def handle(self, _number: int, _frame: FrameType | None) -> None:
+        """Handle one signal."""
         if self.are_allowed:
             self.are_allowed = False
             raise KeyboardInterrupt

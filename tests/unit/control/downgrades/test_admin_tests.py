@@ -95,10 +95,15 @@ def default_signals() -> Iterator[None]:
         signal.signal(number, handler)
 
 
+def printed_json(done: Result) -> Any:
+    """Return the JSON result; the control plane runs in the same process here, and logs to the same stream."""
+    return json.loads(re.sub(r"(?m)^.*operation ended.*\n", "", done.stdout))
+
+
 def test_run_finds_the_faulty_update_and_never_sends_the_command(admin: Workstation) -> None:
     done = admin.run("exit 0", "--json")
     assert done.exit_code == 0, done.output
-    assert (json.loads(done.stdout)["faulty"], admin.node.has) == (["openssl"], ONLY_OPENSSL_OLD)
+    assert (printed_json(done)["faulty"], admin.node.has) == (["openssl"], ONLY_OPENSSL_OLD)
     assert re.search(r"Test 1: .*  No cart\.\nThe command exited with 7\..*Test 2: ", done.stderr, re.DOTALL)
     assert not [request for request in admin.sent if b"No cart" in request.content + request.url.raw_path]
 
@@ -131,7 +136,8 @@ def test_a_command_that_cannot_start_is_an_error_and_changes_nothing(
     [
         ("exit 128", patch_wait.CANCELLED),
         ("kill -KILL $$", patch_wait.CANCELLED),
-        *((f"kill -{name} $PPID; exec sleep 60", 130) for name in ("INT", "HUP", "TERM")),
+        # More output than a pipe holds delays the signal until the command is being waited for.
+        *((f"head -c 200000 /dev/zero; kill -{name} $PPID; exec sleep 60", 130) for name in ("INT", "HUP", "TERM")),
     ],
 )
 def test_a_stop_while_updates_are_downgraded_installs_them_again(admin: Workstation, stop: str, code: int) -> None:
@@ -170,7 +176,7 @@ def test_after_a_lost_connection_the_search_installs_all_updates_again_by_itself
     done = admin.run()
     assert done.exit_code == patch_wait.UNKNOWN, done.output
     (order_id,) = re.findall(r"'nanny-ops order cancel (\S+)'", done.stderr)
-    admin.node.now += timedelta(days=1)
+    admin.node.now += timedelta(minutes=31)
     admin.work(until_ended=f"/api/orders/{order_id}")
     assert admin.node.has == ALL_UPDATED
 
@@ -180,7 +186,7 @@ def test_ask_repeats_its_question_after_a_typo_and_cancels_at_the_end_of_the_inp
 ) -> None:
     monkeypatch.setattr(search_tester, "has_terminal", lambda: True)
     done = admin.type("--search", "--ask", "--json", "--yes", answers="yes\nStill fails\ns\nw\n")
-    assert [step["result"] for step in json.loads(done.stdout)["steps"]] == ["fails", "unclear", "works"]
+    assert [step["result"] for step in printed_json(done)["steps"]] == ["fails", "unclear", "works"]
     assert done.stderr.count("Type w, f or s.") == 1
     assert (done.exit_code, admin.node.has) == (patch_wait.CANCELLED, ALL_UPDATED)
 
@@ -299,5 +305,5 @@ def test_an_operator_answers_the_questions_in_the_console(admin: Workstation, co
     run = node.http.get(api).json()
     assert (run["faulty"], node.has) == (["openssl"], ONLY_OPENSSL_OLD)
     assert "still fails" in console.get(search).text
-    entries = node.http.get("/api/audit?limit=200").json()["items"]
-    assert sum(entry["action"] == "downgrade.answer" for entry in entries) == len(run["steps"])
+    entries = sign_in_as(node.http, "admin").get("/api/audit?action=downgrade.answer").json()["items"]
+    assert len(entries) == len(run["steps"])
