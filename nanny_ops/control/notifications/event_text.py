@@ -19,6 +19,7 @@ from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, held_versions, patch_story, pinned_fixes
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store
@@ -90,6 +91,12 @@ ENDINGS: dict[str, str] = {
         name: name.replace("_", " ")
         for name in ("blocked", "cancelled", "expired", "refused", "rolled_back", "timed_out")
     },
+}
+#: How a search for a faulty update has ended without a finding.
+SEARCH_ENDINGS: dict[str, str] = {
+    Outcome.NOTHING_TO_DO: "search not needed, the test shows no failure",
+    Outcome.UNKNOWN: "search ended without a reliable result",
+    Outcome.CANCELLED: "search cancelled",
 }
 #: Details that are in the title or the first lines, or that mean nothing to a reader; so do all IDs.
 OMITTED = frozenset(
@@ -186,8 +193,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
         return _security(tx, team_id, record, zone)
     if kind == OWN_PROBLEM:
         return _own_problems(detail)
-    if write := {"downgrade.ended": _downgrade, "updates.undone": _undone}.get(kind):
-        text = write(record)
+    if kind in ("downgrade.ended", "updates.undone"):
+        text = _undone(record) if kind == "updates.undone" else _downgrade(tx, record)
         return text._replace(lines=[*text.lines, *_pinned_on(tx, team_id, record)])
     if kind in (REGRESSION_FOUND, FAILURE_FOUND):
         return _late_failure(record, zone)
@@ -380,17 +387,31 @@ def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) 
     return f"Next run{where}: {wording.local(run.at, zone)} ({run.name})"
 
 
-def _downgrade(record: Record) -> Text:
+def _downgrade(tx: Tx, record: Record) -> Text:
     detail = record["detail"]
+    result = _search_result(detail) if searches.is_search(tx, record["id"]) else _downgrade_result(detail)
+    # As a headline the result is not shortened, which would drop its last command.
+    return Text(f"{record['name']}: {result}", [detail["reason"]], f"/console/downgrades/{record['id']}", headlines=1)
+
+
+def _downgrade_result(detail: Mapping[str, Any]) -> str:
     done = f"{join_names(detail['packages'])} downgraded" if detail["packages"] else "nothing downgraded"
     result = {"ended": "; the symptom has ended", "stays": "; the symptom stays"}.get(detail["symptom"], "")
     if not result and detail.get("waits_for"):
         result = "; not yet in effect"
     if not result and detail["outcome"] not in GOOD:
         result = f" ({_words(detail['outcome'])})"
-    path = f"/console/downgrades/{record['id']}"
-    # As a headline the result is not shortened, which would drop its last command.
-    return Text(f"{record['name']}: {done}{result}", [detail["reason"]], path, headlines=1)
+    return done + result
+
+
+def _search_result(detail: Mapping[str, Any]) -> str:
+    outcome, packages = detail["outcome"], join_names(detail["packages"])
+    if outcome == Outcome.OK and detail["symptom"] == "ended":
+        return f"search found the cause; {packages} downgraded"
+    result = SEARCH_ENDINGS.get(outcome) or f"search failed ({_words(outcome)})"
+    if outcome == Outcome.UNHEALTHY and detail["symptom"] == "stays":
+        result = "downgrading the updates does not fix the failure"
+    return f"{result}; still downgraded: {packages}" if packages else result
 
 
 def _undone(record: Record) -> Text:

@@ -15,6 +15,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.verdict import TONES, worst
@@ -98,6 +99,8 @@ def wants(tx: Tx, target: Target, record: Record) -> bool:
     if record["detail"].get("clone_only"):  # the report has the result of all tries
         return False
     level = severity(record)
+    if record["kind"] == "downgrade.ended" and level == "success" and _awaits_search(tx, target, record):
+        return True
     if record["kind"] == "investigation.ended" and _is_known_cause(tx, target, record):
         return "all" in target.rules
     if "changes" in target.rules and level != "info" and _is_change(tx, target, record, level):
@@ -118,6 +121,12 @@ def _subscribes(target: Target, kind: str) -> bool:
     """
     kinds = (kind, REGRESSION_FOUND) if kind == FAILURE_FOUND and is_person(target) else (kind,)
     return not target.events or any(matches(one, pattern) for one in kinds for pattern in target.events)
+
+
+def _awaits_search(tx: Tx, target: Target, record: Record) -> bool:
+    """Return whether a person gets the good result of a search too; a search may wait for hours, as for a job."""
+    hears_failures = not {"failures", "changes"}.isdisjoint(target.rules)
+    return is_person(target) and hears_failures and searches.is_search(tx, record["id"])
 
 
 def hears_own_problems(target: Target) -> bool:

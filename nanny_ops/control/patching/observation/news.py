@@ -18,7 +18,7 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements
+from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression, sharing_announcements
 from nanny_ops.control.patching.observation import failure_events, searches
 from nanny_ops.control.patching.observation.failure_events import Group
 from nanny_ops.control.patching.observation.period import Period
@@ -91,7 +91,7 @@ def _waiting(tx: Tx, team_id: str, histories: Histories) -> Group:
 def _among(group: Group, is_chosen: Callable[[KnownRegression], bool]) -> Group:
     """Return the chosen failures, with the target of the most serious failure first."""
     chosen = [(place, found) for place, failures in group.items() if (found := list(filter(is_chosen, failures)))]
-    return dict(sorted(chosen, key=lambda pair: pair[1][0].order))
+    return dict(sorted(chosen, key=lambda pair: (not pair[1][0].is_urgent, pair[1][0].symptom.signal == ERROR_LINE)))
 
 
 def _next_regression(tx: Tx, team_id: str, histories: Histories, waiting: Group, now: datetime) -> Group:

@@ -38,6 +38,12 @@ class Search:
         return self.began_at <= known.since and last_at < self.ended_at.replace(microsecond=0)
 
 
+def is_search(tx: Tx, order_id: str) -> bool:
+    """Return whether the order of a downgrade is a search."""
+    order = order_store.find(tx, order_id)
+    return order is not None and order.request_as(_Spec).search
+
+
 def running(tx: Tx, team_id: str) -> set[Place]:
     """Return the targets of a team on which a search runs."""
     specs = [order.request_as(_Spec) for order in order_store.open_of_kind(tx, team_id, PARENT_KIND)]

@@ -11,7 +11,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.kind import KIND
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.fleet.store.patch_status_store import Upkeep
-from nanny_ops.control.notifications import failure_text
+from nanny_ops.control.notifications import event_text, failure_text, outbox
+from nanny_ops.control.notifications import store as notification_store
+from nanny_ops.control.orders import parent
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.observation import checks, news
@@ -86,8 +88,8 @@ def test_later_failures_share_the_mail_of_the_next_day(fleet: ObservedFleet) -> 
     assert len(titles(fleet)) == 1
     for hours in (1, 0.3, 25):
         fleet.wait(hours)
-    assert titles(fleet)[1:] == ["New failures on wiki, blog (wiki: job index fails)"]
-    wiki, blog = fleet.mails()[1]["body"].split("\n\n")
+    assert titles(fleet)[1:] == ["New failures on blog, wiki (blog: job backup fails)"]
+    blog, wiki = fleet.mails()[1]["body"].split("\n\n")
     assert (wiki.count("duplicate key"), blog.count("disk quota exceeded")) == (1, 1)
     assert "export" not in wiki + blog
 
@@ -159,7 +161,9 @@ def test_the_symptoms_of_one_failure_are_told_once_and_another_failure_follows(s
     sim.wait(25)
     (mail,) = sim.mails()
     assert mail["title"] == "New failures on shop: service web is down, and 1 more"
-    assert [mail["body"].count(part) for part in (" web fails", LOG_LINE, "export fails", "duplicate key")] == [1] * 4
+    assert [mail["body"].count(part) for part in ("service web fails", LOG_LINE, "export fails", "duplicate key")] == [
+        1
+    ] * 4
 
 
 def test_a_failure_that_gets_a_cause_later_is_mailed_as_a_regression(sim: ObservedFleet) -> None:
@@ -213,6 +217,44 @@ def test_a_failure_during_a_search_is_mailed_only_if_it_occurs_again_afterwards(
     assert titles(sim) == []
     sim.sees("shop", replace(during, last_at=stamp(sim.now)))
     assert len(titles(sim)) == 1
+
+
+@pytest.mark.parametrize(
+    ("outcome", "symptom", "packages", "expected"),
+    [
+        ("ok", "ended", ["tool"], "search found the cause; tool downgraded"),
+        ("unhealthy", "stays", [], "downgrading the updates does not fix the failure"),
+        ("unknown", "unknown", [], "search ended without a reliable result"),
+        ("nothing_to_do", "ended", [], "search not needed, the test shows no failure"),
+        ("partial", "unknown", ["tool"], "search failed (partial); still downgraded: tool"),
+        ("cancelled", "unknown", [], "search cancelled"),
+    ],
+)
+def test_the_mail_on_a_search_has_its_result_in_the_subject(
+    sim: ObservedFleet, outcome: str, symptom: str, packages: list[str], expected: str
+) -> None:
+    order = begin_search(sim)
+    detail = {"outcome": outcome, "reason": "The result.", "symptom": symptom, "packages": packages}
+    sim.database.write_now(lambda tx: parent.emit(tx, TEAM, order.id, "downgrade.ended", detail, sim.now, name="shop"))
+    record = {"kind": "downgrade.ended", "id": order.id, "name": "shop", "detail": detail}
+    assert sim.database.read_now(lambda tx: event_text.describe(tx, TEAM, record)).title == f"shop: {expected}"
+    mails = [(mail["title"], mail["body"]) for mail in sim.mails()]
+    assert mails == ([] if outcome == "cancelled" else [(f"shop: {expected}", "The result.")])
+
+
+def test_an_outage_is_mailed_although_a_job_with_the_same_cause_was_mailed_before(sim: ObservedFleet) -> None:
+    sim.sees("shop", crash(sim, "shop"))
+    sim.sees("shop", crash(sim, "shop"), crash(sim, "shop", "web", "service"))
+    assert titles(sim)[1:] == ["shop has a regression from tool: service web is down"]
+
+
+def test_new_failures_are_not_combined_with_other_queued_mails(fleet: ObservedFleet) -> None:
+    fleet.sees("blog", crash(fleet, "blog"))
+    fleet.sees("shop", failure(fleet, "shop", "own", "check"))
+    assert len(fleet.mails()) == 2
+    ((target_id, *_),) = fleet.database.read_now(notification_store.with_work)
+    _, due = fleet.database.write_now(lambda tx: outbox.claim(tx, target_id, fleet.now))
+    assert [one.message["type"] for one in due] == ["regression.found"]
 
 
 def store(sim: ObservedFleet, statuses: dict[int, dict[str, Any]]) -> None:
