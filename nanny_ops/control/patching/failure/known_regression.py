@@ -77,8 +77,8 @@ class KnownRegression:
 
     @property
     def is_news(self) -> bool:
-        """Return whether it is current, and no message has reported it."""
-        return self.is_current and self.announced_at is None and (self.symptom.state == FAILS or self.is_regression)
+        """Return whether it is current, is known to occur still, and no message has reported it."""
+        return self.is_current and self.announced_at is None and self.symptom.state == FAILS
 
     @property
     def since(self) -> datetime:
@@ -123,7 +123,7 @@ class KnownRegression:
         The symptoms of one service are one failure if one check has found them, or while the service is down.
         """
         if self.is_regression:
-            return not set(self.likely).isdisjoint(other.likely)
+            return not set(self.likely).isdisjoint(other.likely) and (other.is_urgent or not self.is_urgent)
         own, its = self.symptom, other.symptom
         if own.signal == ERROR_LINE and own.quote and own.quote == its.quote:
             return True

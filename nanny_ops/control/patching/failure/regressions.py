@@ -168,8 +168,12 @@ def _is_new_failure(earlier: KnownRegression, new: KnownRegression) -> bool:
         return True
     if symptom.state != FAILS:
         return False
-    if new.is_urgent and not (earlier.is_urgent or earlier.is_regression):
+    if new.is_urgent and not earlier.is_urgent:
         return True
+    removed = versions_of(one for one in old.suspects if not one.is_installed)
+    installed = versions_of(one for one in symptom.suspects if one.is_installed)
+    if old.state != FAILS and set(removed).intersection(installed, new.likely):
+        return True  # its cause was installed again
     has_other_error = bool(symptom.quote) and _words(symptom.quote) != _words(old.quote)
     if old.is_open:
         return has_other_error and symptom.since > old.since

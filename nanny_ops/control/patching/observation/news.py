@@ -24,7 +24,6 @@ from nanny_ops.control.patching.observation.failure_events import Group
 from nanny_ops.control.patching.observation.period import Period
 from nanny_ops.control.patching.store import observation_store
 from nanny_ops.control.patching.store.offered_store import Version
-from nanny_ops.protocol.regression import FAILS
 
 #: The least time between two events about one cause, unless the later failure is urgent.
 GATHER = timedelta(hours=4)
@@ -80,12 +79,12 @@ def _next(tx: Tx, team_id: str, histories: Histories, now: datetime) -> Group:
 
 
 def _waiting(tx: Tx, team_id: str, histories: Histories) -> Group:
-    """Return the failures that are yet to be reported, without those that may have ended or that a search has made."""
+    """Return the failures that are yet to be reported, without those that a search explains."""
     untold = {place: found for place, own in histories.items() if (found := own.unannounced)}
     searched = searches.last(tx, team_id) if untold else {}
     for place in searched.keys() & untold.keys():
         untold[place] = [one for one in untold[place] if not searched[place].explains(one)]
-    return _among(untold, lambda one: one.symptom.state == FAILS)
+    return {place: found for place, found in untold.items() if found}
 
 
 def _among(group: Group, is_chosen: Callable[[KnownRegression], bool]) -> Group:
