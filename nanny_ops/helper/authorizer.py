@@ -305,7 +305,7 @@ class Authorizer:
         except SettingsError as error:
             raise _refusal(error.message) from error
         self._permit_script(job, policy)
-        if job.plan is not None and job.plan.downgrade is not None:  # a signature of the script does not cover that
+        if job.plan and job.plan.downgrade and job.plan.downgrade.packages:  # no signature of a script covers that
             self._permit_unsigned(RollbackJob.kind)
         job = carried_baseline.bounded(job, policy, self.now())
         job = client_check.bounded(job, policy, self.now())

@@ -6,7 +6,7 @@
 #          [--restart-services] [--restart-except=a,b] [--restart-also=a,b] [--inventory=SHA256] [--fixes=a,b]
 #          [--versions=a=1,b=2] [--untested=a,b] [--if-gone=RULE] [--if-untested=RULE]
 #          [--download-only | --no-refresh] [--put-back] [--node=a,b] [--replacements=install|leave]
-#          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...]
+#          [--save-packages[=KIB]] [--save-seconds=N] [--downgrade=NAME=FROM=TO=SHA256,...] [--downgrade-step=NAME,...]
 #
 # The last line of stdout is a JSON list of the packages that would change (--dry-run) or have changed; further details are
 # printed as notes. A dry run refreshes the indexes in a private directory and does not change the system. Excluded
@@ -93,6 +93,7 @@ for word in "$@"; do
         --save-seconds=*)
             saving_seconds=${word#*=}
             case $saving_seconds in '' | *[!0-9]* | 0?* | ??????*) fail 2 "--save-seconds takes a number of seconds." ;; esac ;;
+        --downgrade-step=*) is_search_step=true must_save=${word#*=} ;;
         --downgrade=*) downgrades="$downgrades,${word#*=}" ;;
         *) set -- "$@" "$word" ;;
     esac

@@ -5,8 +5,12 @@
 # the versions swapped it installs the update again. An empty version means that the package is not installed. The same
 # call finishes a run that was killed.
 #
+# --downgrade-step=NAME,... makes that a step of a search. The installed versions of these packages must be saved first,
+# and no saved package is removed, since a later step may need it.
+#
 # nanny-ops: downgrade
-downgrades=''
+# nanny-ops: downgrade-step
+downgrades='' is_search_step=false must_save=''
 
 # ---- The mechanism, which apt_stop.sh uses too -----------------------------------------------------------------------
 # $work/way-back has a line for each package: name, argument for apt-get, version.
@@ -160,14 +164,31 @@ fail_downgrade() {
     exit "${stopped:-100}"
 }
 
+# A search keeps both versions of each update, so its saved packages may take a larger part of the free space.
+keep_saved_packages() {
+    saved_part=4
+    printf '%s\n' "$saved_packages"/* >>"$work/used-sets"
+}
+check_way_forward() {
+    touch "$work/saved" "$work/not-saved"
+    unsaved=$(printf '%s\n' "$must_save" | tr ',' '\n' | awk -F '\t' 'FILENAME == ARGV[1] { saved[$1] = 1; next }
+        FILENAME == ARGV[2] { if ($2 != "") changes[$1] = 1; next } ($1 in changes) && !($1 in saved) { print; exit }
+    ' "$work/saved" "$work/planned" -)
+    [ -n "$unsaved" ] || return 0
+    clause=$(awk -F '\t' -v name="$unsaved" '$1 == name { print ": " $7 }' "$work/not-saved")
+    refuse_downgrade no_way_forward "$unsaved" "the search could not install $unsaved again, because its installed version cannot be saved$clause."
+}
+
 run_downgrade() {
     saving=true starts_failed=true code=0
     : >"$work/policy"
     plan_downgrade
     readable <"$work/planned" | sed 's/^upgrade/replace/'
+    if $is_search_step; then keep_saved_packages; fi
     [ ! -s "$work/planned" ] || give_way "$work/planned"
     check_room "$work/planned"
     save_packages "$work/asked-plan"
+    if $is_search_step; then check_way_forward; fi
     if $dry_run; then report_pending; finish "$work/planned"; fi
     report_when_stopped
     pin_downgrades

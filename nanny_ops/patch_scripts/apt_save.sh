@@ -116,7 +116,7 @@ save_source() { # expected KiB, obstacle
 }
 why_not_saved() {
     case $why in
-        no_room) echo 'saved packages may take only a tenth of the free disk space' ;;
+        no_room) echo 'saved packages may take no more of the free disk space' ;;
         no_storage) echo "the guest's storage has too little free space" ;;
         no_time) echo 'that would take too much of the time limit' ;;
         unsupported) echo 'installing its earlier version would not undo the update' ;;

@@ -253,8 +253,10 @@ restart_service() { # name
         set -- setsid "$root/etc/init.d/$1" restart
     elif service_among "$1" "$reloaded"; then
         set -- systemctl try-reload-or-restart -- "$1"
+    elif ${starts_failed:-false} && [ "$(unit_property "$1" ActiveState)" != inactive ]; then
+        systemctl reset-failed -- "$1" </dev/null # its failures, or the steps of a search, may have used up its start limit
+        set -- systemctl restart -- "$1"
     elif [ "$(unit_property "$1" ActiveState)" = failed ]; then # it ran a moment ago, until what it needs was restarted
-        if ${starts_failed:-false}; then systemctl reset-failed -- "$1" </dev/null; fi # it may have reached its limit of starts
         set -- systemctl restart -- "$1"
     else
         set -- systemctl try-restart -- "$1"

@@ -96,6 +96,8 @@ class RecentUpdate:
     installed_at: Word = ""
     #: The other recent updates, by source, without which apt cannot install this update; null if that is unknown.
     needs: Annotated[list[Name], MaxLen(MAX_UPDATES)] | None = None
+    #: Packages that no recent update can change, and whose dependencies would make apt refuse its downgrade.
+    blocked_by: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
 
     @property
     def is_vendor_release(self) -> bool:
@@ -133,11 +135,13 @@ class Downgrade:
     restore: Annotated[list[Name], MaxLen(MAX_PACKAGES)] = field(default_factory=list)
     #: A step of a search is judged by the search's test, so it gets no health result and is never rolled back.
     is_search_step: bool = False
+    #: The search that a step belongs to; its steps share one snapshot or backup.
+    search_id: Annotated[str, MaxLen(128)] = ""
 
     @property
     def images(self) -> list[str]:
-        """Return the names of images among ``packages``."""
-        return [name for name in self.packages if is_image(name)]
+        """Return the names of images among ``packages`` and ``restore``."""
+        return [name for name in (*self.packages, *self.restore) if is_image(name)]
 
 
 @dataclass(frozen=True)

@@ -334,7 +334,9 @@ async def plan_of(record: PatchRecord, scripts: Scripts, *, target: str, signed:
     keep, hours = record.snapshot_keep, record.snapshot_max_age_hours
     probes = list(record.probes)
     has_applications = record.update_images or _runs_updaters(record, target)
-    if (has_applications or record.downgrade) and not dry and all(probe.kind != "services" for probe in probes):
+    if record.downgrade and record.downgrade.is_search_step:
+        probes = []  # the search has a test of its own
+    elif (has_applications or record.downgrade) and not dry and all(probe.kind != "services" for probe in probes):
         probes.append(Probe(kind="services"))  # nothing else tells whether such a version works
     plan = Plan(
         protect=record.protect,

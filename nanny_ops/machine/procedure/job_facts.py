@@ -280,6 +280,13 @@ class JobFacts(Struct, frozen=True, kw_only=True):
     downgraded: list[RecentUpdate] = field(default_factory=list)
     #: The updates of images for which an order's ``image_work`` is planned.
     chosen_images: list[RecentUpdate] = field(default_factory=list)
+    #: The downgraded updates that an order is to install again.
+    restored: list[RecentUpdate] = field(default_factory=list)
+    #: Of a step of a search: the look before it, the versions of all recorded packages after it, and which of its
+    #: updates are downgraded then, wholly or in part.
+    before_step: dict[str, Any] | None = None
+    versions_after_step: dict[str, str] | None = None
+    still_downgraded: list[RecentUpdate] = field(default_factory=list)
     #: The pins that the target has at the end; None if no pin file was read.
     pins: list[str] | None = None
     #: Of an automatic downgrade: its cause, and a sentence on each suspect that was tried in vain.

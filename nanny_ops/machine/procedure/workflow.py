@@ -34,7 +34,18 @@ from nanny_ops.machine.procedure import (
     sight,
 )
 from nanny_ops.machine.procedure.applications import listing, update
-from nanny_ops.machine.procedure.downgrade import automatic, image_saving, images, ordered, reporting, saving
+from nanny_ops.machine.procedure.downgrade import (
+    automatic,
+    dependencies,
+    image_saving,
+    images,
+    ordered,
+    reporting,
+    restoring,
+    saving,
+    search_protection,
+    search_step,
+)
 from nanny_ops.machine.procedure.health import already_failed, readability, result, stoppage, updater_suspects
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.job_facts import Failure
@@ -182,7 +193,7 @@ class Workflow:
             self._step("space", lambda: disk_space.check_space(context))
             self.rehearse(self._prepare)
             self._gather()
-        self._step("protect", lambda: protection.protect(context))
+        self._step("protect", lambda: search_protection.protect(context))
         if context.journal.facts.was_stopped:
             self._step("start", lambda: guest_state.start(context))
             self._step("space", lambda: disk_space.check_space(context))
@@ -249,10 +260,13 @@ class Workflow:
         """Run the steps after the script, whatever its outcome, and return the final result."""
         context = self.context
         saving.remember(context, _output(run_result))
+        restoring.remember_checksums(context, _output(run_result))
         run_result = self._update_applications(run_result)
         # From here on the result has an end only if nothing was changed, or if a check has named one.
         run_result = replace(run_result, end=ending.without_change(context, run_result))
-        if self._can_be_checked(run_result):
+        if search_step.is_step(context):
+            run_result = search_step.judged(context, run_result)
+        elif self._can_be_checked(run_result):
             run_result = self._verify(run_result)
             if end := ending.of_idle_updaters(context, run_result):
                 run_result = replace(run_result, outcome=Outcome.NOTHING_TO_DO, end=end)
@@ -305,6 +319,9 @@ class Workflow:
     def _compare(self, run_result: RunResult) -> None:
         context = self.context
         stdout = _output(run_result)
+        if search_step.is_step(context):
+            self._conclude_step(run_result)
+            return
         is_in_sight = not context.journal.facts.out_of_sight
         comparison.conclude(context, stdout, changed=is_in_sight and self._can_be_checked(run_result))
         if run_result.done is None or run_result.outcome in UNREACHABLE:
@@ -316,7 +333,16 @@ class Workflow:
             image_saving.settle(context)
             updater_listing.record(context, stdout)
             readability.record(context)
+            dependencies.remember(context, automatic.last_output(context) or stdout)
             self._observe(stdout)
+
+    def _conclude_step(self, run_result: RunResult) -> None:
+        """End a step of a search. It compares no services, and removes no saved image that a later step may need."""
+        context, stdout = self.context, _output(run_result)
+        if run_result.done is not None and run_result.outcome not in UNREACHABLE:
+            pins.settle(context, self._notes(run_result), packages_or_none(stdout) or ())
+            listing.record(context, stdout)
+        search_step.conclude(context, stdout)
 
     def _observe(self, stdout: bytes) -> None:
         """Do the job's part in the observation period of its target."""
@@ -457,6 +483,7 @@ class Workflow:
         watch = result.watch(context)
         is_proven = (watch is None or watch.result == "healthy") and not probe.unproven(context)
         is_well = run_result.outcome in GOOD and is_proven and not context.journal.facts.out_of_sight
+        is_well &= not search_step.is_step(context)  # the later steps need its snapshot; the control plane expires it
         if (needless and context.journal.facts.snapshot) or (is_well and context.plan.protect.endswith("snapshot")):
             context.attempt("release", lambda: protection.release(context, needless=needless))
 

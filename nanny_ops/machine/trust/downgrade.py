@@ -12,6 +12,8 @@ from nanny_ops.protocol.agents.policy import refuses_downgrade
 
 #: The line by which a script says that it has the option ``--downgrade``.
 MARK = b"\n# nanny-ops: downgrade\n"
+#: The line by which a script says that it has the option ``--downgrade-step``.
+STEP_MARK = b"\n# nanny-ops: downgrade-step\n"
 #: Only the job itself gives a script these. A signature covers no arguments, so that holds under every policy.
 _OF_THE_JOB = ("--downgrade", "--save-packages")
 
@@ -30,7 +32,8 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
         return "A downgrade is not rehearsed, and updates nothing."
     if plan.downgrade.images and (forbidden := policy.refuses_images()):
         return forbidden
-    return _refusal_of_policy(policy, job)
+    # Restoring only ends a downgrade that this node has made, so it needs no more than the permission to patch.
+    return "" if plan.downgrade.restore and not plan.downgrade.packages else _refusal_of_policy(policy, job)
 
 
 def _refusal_of_policy(policy: Policy, job: ScriptJob | RollbackJob) -> str:

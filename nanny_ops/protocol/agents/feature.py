@@ -184,4 +184,5 @@ ANNOUNCED: tuple[str, ...] = (
     DOWNGRADE,
     REBOOT_CHECK,
     PINS,
+    SEARCH_STEPS,
 )

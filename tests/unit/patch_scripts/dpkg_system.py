@@ -77,9 +77,13 @@ class System:
         """Return the variables with which the real apt and dpkg-query read this system."""
         return {"PATH": "/usr/bin:/bin", "APT_CONFIG": f"{self.root}/system.conf", "DPKG_ADMINDIR": f"{self.root}/dpkg"}
 
+    def write_status(self) -> None:
+        """Write the entered packages into dpkg's database."""
+        (self.root / "dpkg/status").write_text("".join(self._stanzas.values()))
+
     def run(self, text: str) -> list[str]:
         """Run shell text, and return the lines that it prints."""
-        (self.root / "dpkg/status").write_text("".join(self._stanzas.values()))
+        self.write_status()
         return call(Path(need_program("dpkg-deb")).parent, (), SETUP + text, self.root)
 
 

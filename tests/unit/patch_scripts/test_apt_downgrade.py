@@ -175,3 +175,24 @@ def test_the_first_downgrade_does_not_report_its_own_pin_as_the_administrators(t
     """
     packages = {"app": "", "lib": ""}
     assert on_system(tmp_path, packages, packages, text) == ["app\tcandidate", "lib\tpinned"]
+
+
+@pytest.mark.parametrize(("must_save", "is_begun"), [("app", False), ("", True)])
+def test_a_step_of_a_search_downgrades_nothing_that_it_cannot_save(
+    system: System, order: str, must_save: str, is_begun: bool
+) -> None:
+    stand_ins = "report_when_stopped() { :; }; attempt() { echo begun; exit; }; repack() { return 1; }"
+    lines = system.run(
+        f"downgrades=,{order} is_search_step=true must_save={must_save}; {stand_ins}; (run_downgrade) || :"
+    )
+    refusals = [one["why"] for one in notes(lines) if one["kind"] == "refused"]
+    assert ("begun" in lines, refusals) == (is_begun, [] if is_begun else ["no_way_forward"])
+
+
+@pytest.mark.parametrize(("is_step", "is_kept"), [("true", True), ("false", False)])
+def test_a_step_of_a_search_removes_no_saved_package_for_room(
+    system: System, order: str, is_step: str, is_kept: bool
+) -> None:
+    stand_ins = "report_when_stopped() { :; }; attempt() { exit; }"
+    system.run(f"downgrades=,{order} is_search_step={is_step} free=100000; {stand_ins}; (run_downgrade) || :")
+    assert ("app_1" in system.files()) == is_kept

@@ -212,8 +212,9 @@ def test_named_services_are_restarted_only_if_they_run_or_a_downgrade_revives_th
     machine.write("units/r*", "ActiveState=active\n")
     names = "runs.service,stopped.service,broken.service,docker.service,stale.service,qemu.slice,r*"
     run = machine.patch(f"--restart-services --restart-also={names}", f"starts_failed={str(is_downgrade).lower()}")
-    revived = ["reset-failed broken.service", "restart broken.service"] * is_downgrade
-    assert run.calls == [*revived, "try-restart runs.service", "try-restart stale.service"]
+    # A downgrade also resets the start limit of a running service, which a search restarts many times.
+    reset = [f"{verb} {name}.service" for name in ("broken", "runs", "stale") for verb in ("reset-failed", "restart")]
+    assert run.calls == (reset if is_downgrade else ["try-restart runs.service", "try-restart stale.service"])
 
 
 @pytest.mark.parametrize(("init", "verb"), [("sysvinit", "restart"), ("openrc", "--nodeps restart")])

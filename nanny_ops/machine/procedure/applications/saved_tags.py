@@ -37,6 +37,14 @@ def keep_only(target: Target, updates: Iterable[ImageUpdate]) -> list[str]:
     return list(filter(_SAVED.fullmatch, result.output.split()))
 
 
+def keep(target: Target, updates: Sequence[ImageUpdate]) -> list[ImageUpdate]:
+    """Also save the images that these updates are about to replace; return the updates for which that has failed."""
+    queries = [
+        Query(argv=docker.command("tag", one.old_image_id, tag_of(one)), seconds=docker.SECONDS) for one in updates
+    ]
+    return [one for one, result in zip(updates, run_queries(target, queries), strict=True) if result.code != 0]
+
+
 def sizes(target: Target) -> dict[str, float]:
     """Return the tags of the saved images with the bytes that each may free at most, the largest first."""
     listed = pull.listed_sizes(target, "{{.Repository}}:{{.Tag}}")

@@ -159,7 +159,8 @@ def summary(context: JobContext) -> str:
     """Return the sentences on the services that have got new images; empty if none has."""
     updated = [item for item in results(context) if not item.why]
     warnings = [f"{item.project}/{item.service}: {item.reason}" for item in updated if item.reason]
-    which = "New" if context.plan.downgrade is None else "Previous"
+    order = context.plan.downgrade
+    which = "New" if order is None else "Changed" if order.restore else "Previous"
     return " ".join([f"{which} images: {_names(updated)}.", *warnings[:3]]) if updated else ""
 
 

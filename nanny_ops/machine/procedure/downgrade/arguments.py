@@ -4,8 +4,8 @@ import signal
 from collections.abc import Iterable, Sequence
 
 from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.downgrade import search_step
 from nanny_ops.machine.procedure.downgrade.record import Entry
-from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health import uses
 from nanny_ops.machine.procedure.health.activity.databases import DATABASE
 from nanny_ops.machine.procedure.health.unit import Unit
@@ -39,8 +39,8 @@ def _to_restart(context: JobContext, entries: Sequence[Entry]) -> list[str]:
     Those are the failed ones, and those that may hold what the script cannot see, such as a plug-in or certificates:
     a downgrade that does not take effect would clear a harmful update. The script restarts no job among them.
     """
-    baseline = health_baseline.of_job(context)
-    units = [unit for unit in baseline.before.units.values() if unit.is_service] if baseline else []
+    before = search_step.before(context)
+    units = [unit for unit in before.units.values() if unit.is_service] if before else []
     failed = [unit.name for unit in units if _has_failed(unit)]
     # A database has its code mapped, so the script knows best whether it needs a restart.
     running = [unit.name for unit in units if unit.sub == "running" and not DATABASE.search(unit.name)]

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from nanny_ops.machine.procedure.applications import saved_tags
+from nanny_ops.machine.procedure.downgrade import search_step
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
-from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.protocol.application import Applications, ImageUpdate
 from nanny_ops.protocol.downgrade import RecentUpdate, ReplacedPackage
@@ -24,7 +24,7 @@ def remember(context: JobContext) -> None:
         return
     began, entries = facts.began or clock.stamp(context.now()), []
     for image in sorted({one.image for one in changed}):
-        update = RecentUpdate(source=as_package(image), patch_id=context.job.job_id, installed_at=began)
+        update = RecentUpdate(source=as_package(image), patch_id=context.job.job_id, installed_at=began, needs=[])
         entry = Entry(update=update, system=system_of(context))
         entries.append(_with_images(entry, [one for one in changed if one.image == image]))
     try:
@@ -73,8 +73,8 @@ def still_used(entries: Iterable[Entry], applications: Applications | None) -> l
 
 def system_of(context: JobContext) -> str:
     """Return what tells the guest from another with its VMID; empty before the health check has looked."""
-    baseline = health_baseline.of_job(context)
-    return baseline.before.served.system if baseline and not baseline.unread else ""
+    before = search_step.before(context)
+    return before.served.system if before else ""
 
 
 def _recent(context: JobContext) -> list[Entry] | None:

@@ -27,13 +27,16 @@ STEP = "recovery"
 ROUNDS = 3
 
 
-def plan(context: JobContext, found: Found, updates: Sequence[ImageUpdate]) -> list[ProjectWork]:
-    """Fetch the replaced images, and return the work; no container changes. Raises MachineError, StepFailed."""
+def plan(
+    context: JobContext, found: Found, downgraded: Sequence[ImageUpdate], restored: Sequence[ImageUpdate]
+) -> list[ProjectWork]:
+    """Fetch the recorded images, and return the work; no container changes. Raises MachineError, StepFailed."""
+    updates = [*map(_reversed, downgraded), *(replace(one, reason="") for one in restored)]
     fetcher = Fetcher(context, ImagePlan(), found, context.pace.tick() + context.job.timeout_seconds)
     planner, works = recreation.Planner(context.target, found), []
     for project in found.applications.projects:
         services = {one.name: one for one in project.services}
-        own = [_reversed(one) for one in updates if one.project == project.name and one.service in services]
+        own = [one for one in updates if one.project == project.name and one.service in services]
         if own and project.why:
             why = WHY_LEFT.get(project.why, project.why)
             raise MachineError(f"The project {project.name} cannot be recreated: {why}. {project.reason}".strip())
@@ -46,7 +49,7 @@ def plan(context: JobContext, found: Found, updates: Sequence[ImageUpdate]) -> l
         advice = "Start its service and order this again; for a job, also name the image that waits for it."
         raise MachineError(f"No service runs {first_of(idle, 3)}. {advice}")
     if stopped := [f"{one.project}/{one.service}" for one in updates if not any(map(partial(_is_same, one), planned))]:
-        context.notes.append(f"Stopped, and left with the newer image: {first_of(stopped, 5)}.")
+        context.notes.append(f"Stopped, and left with their present image: {first_of(stopped, 5)}.")
     return works
 
 

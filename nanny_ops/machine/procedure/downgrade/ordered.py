@@ -5,60 +5,75 @@ from dataclasses import replace
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.applications import discovery
-from nanny_ops.machine.procedure.downgrade import arguments, image_saving, images, record
+from nanny_ops.machine.procedure.applications import discovery, saved_tags
+from nanny_ops.machine.procedure.downgrade import (
+    arguments,
+    image_saving,
+    images,
+    installed,
+    record,
+    restoring,
+    search_step,
+)
+from nanny_ops.machine.procedure.downgrade.installed import Installed
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.procedure.step_error import StepFailed
-from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.script_run import RunResult, describe_restarts
-from nanny_ops.machine.trust.downgrade import MARK
+from nanny_ops.machine.trust.downgrade import MARK, STEP_MARK
 from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.application import Applications
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
-from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.image_name import as_package, is_image
 from nanny_ops.protocol.logic.package_list import plain
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.text.plural import first_of
 
 STEP = "choose"
-#: Names a package as the script does: with its architecture only if that is a foreign one.
-_VERSIONS = """
-native=$(dpkg --print-architecture) || exit
-rows=$(dpkg-query -W -f '${Package}:${Architecture} ${db:Status-Status} ${Version}\\n' -- "$@")
-[ $? -le 1 ] && printf '%s\\n' "$rows" | sed "s/:all / /; s/:$native / /"
-"""
-_ABSENT = ("not-installed", "config-files")
 
 
 def check(context: JobContext, order: Downgrade) -> str:
     """Refuse what the record does not allow, before a snapshot is made for it. Raises StepFailed, OSError."""
-    entries = [*_choose(context, order), *_choose_images(context, order)]
-    versions = downgrade.old_versions(entry.update for entry in entries)
-    return f"The node's record allows going back to {versions}."
+    if order.restore and not order.is_search_step:
+        raise _refused("Only a step of a search installs downgraded updates again.")
+    entries, _, _ = _choose(context, order)
+    _choose_images(context, order)
+    versions = downgrade.old_versions([*(entry.update for entry in entries), *context.journal.facts.chosen_images])
+    return f"The node's record allows going back to {versions}." if versions else "No update is downgraded."
 
 
 def begin(context: JobContext, order: Downgrade) -> list[str]:
     """Record the downgrade, and return the options for its script. Raises StepFailed, OSError."""
-    entries = _choose(context, order)  # again, since a backup may have taken hours
-    updates = [*(entry.update for entry in entries), *context.journal.facts.chosen_images]
-    protection = context.journal.facts.protection
-    is_protected = protection is not None and protection.kind != "none" and protection.ours
+    entries, restored, state = _choose(context, order)  # again, since a backup may have taken hours
+    facts = context.journal.facts
+    updates = [*(entry.update for entry in entries), *facts.chosen_images]
+    is_protected = facts.protection is not None and facts.protection.kind != "none" and facts.protection.ours
     if not is_protected and any(update.is_vendor_release for update in updates):
-        why = f" {protection.why_not}" if protection and protection.why_not else ""
+        why = f" {facts.protection.why_not}" if facts.protection and facts.protection.why_not else ""
         raise _refused(f"A vendor's release goes back only after a new snapshot or backup.{why}", Outcome.UNPROTECTED)
+    if order.is_search_step:
+        search_step.look_before(context)
     if order.images:
-        _begin_images(context)
-    Record.of(context).forget_earlier(updates)
-    context.journal.note(downgraded=updates)
-    return arguments.to_install(context, entries) if entries else []
+        _begin_images(context, order)
+    Record.of(context).mark_downgraded(entries)
+    if not order.is_search_step:  # a search only tries an update, and so keeps the way back from its old version
+        Record.of(context).forget_earlier(updates)
+    of_images = [one for one in facts.restored if is_image(one.source)]
+    context.journal.note(downgraded=updates, restored=[*(entry.update for entry in restored), *of_images])
+    if has_only_images(context):
+        return []
+    options = arguments.to_install(context, [*entries, *restoring.reversed_entries(context, restored, state)])
+    if not any(option.startswith("--downgrade=") for option in options):  # the script would install all updates
+        raise _refused("The packages of this order are no longer installed.")
+    return [*options, *(_step_options(context, entries) if order.is_search_step else ())]
 
 
 def has_only_images(context: JobContext) -> bool:
     """Return whether a job is a downgrade that leaves the package manager alone."""
     order = context.plan.downgrade
-    return order is not None and order.images == order.packages
+    return order is not None and order.images == [*order.packages, *order.restore]
 
 
 def without_script(context: JobContext) -> RunResult:
@@ -73,55 +88,127 @@ def judged(context: JobContext, run_result: RunResult) -> RunResult:
     """Return the result of the script in the words of a downgrade."""
     if context.plan.downgrade is None or run_result.done is None or has_only_images(context):
         return run_result
-    if refusal := note.read(run_result.done.stdout).refusal:
-        return replace(run_result, outcome=Outcome.REFUSED, reason=f"Nothing was changed: {refusal}")
+    notes, facts = note.read(run_result.done.stdout), context.journal.facts
+    if notes.refusal:
+        return replace(run_result, outcome=Outcome.REFUSED, reason=f"Nothing was changed: {notes.refusal}")
+    if search_step.is_step(context) and run_result.outcome is Outcome.PARTIAL and notes.ended_by_restarts:
+        run_result = replace(run_result, outcome=Outcome.OK)  # the service may fail because of a restored update
     if run_result.outcome not in GOOD:
         return run_result
-    versions = downgrade.old_versions(one for one in context.journal.facts.downgraded if not is_image(one.source))
-    restarts = describe_restarts(note.read(run_result.done.stdout))
-    return replace(run_result, reason=" ".join([f"Downgraded to {versions}.", *restarts]))
+    words = []
+    if versions := downgrade.old_versions(one for one in facts.downgraded if not is_image(one.source)):
+        words.append(f"Downgraded to {versions}.")
+    if sources := [one.source for one in facts.restored if not is_image(one.source)]:
+        words.append(f"Installed again: {first_of(sources, 10)}.")
+    return replace(run_result, reason=" ".join([*words, *describe_restarts(notes)]))
 
 
-def _choose(context: JobContext, order: Downgrade) -> list[Entry]:
+def _step_options(context: JobContext, entries: Sequence[Entry]) -> list[str]:
+    """Return the options with which the script saves the way forward; that may take half of the time limit."""
+    names = [one.name for entry in entries for one in entry.update.packages]
+    seconds = max(1, int(context.job.timeout_seconds) // 2)
+    return [f"--downgrade-step={','.join(names)}", f"--save-seconds={seconds}"]
+
+
+def _choose(context: JobContext, order: Downgrade) -> tuple[list[Entry], list[Entry], Installed]:
+    """Return the updates to downgrade, those to install again, and the present state of their packages."""
     if has_only_images(context):
-        return []
+        return [], [], Installed({}, set())
     if MARK not in context.job.script:
         raise _refused("The script of this order cannot downgrade; only apt.sh of 0.7.0 or later can.")
-    named = [entry for entry in Record.of(context).read() if downgrade.named([entry.update], order.packages)]
-    entries = _still_installed(context, named) if named else []
-    names = [name for name in order.packages if not is_image(name)]
-    _require_allowed(context, order, names, [entry.update for entry in entries])
-    return entries
+    if order.is_search_step and STEP_MARK not in context.job.script:
+        raise _refused(
+            "A search needs the apt.sh of this agent or a later one. Allow that script in the node's policy."
+        )
+    recorded = Record.of(context).read()
+    named = [entry for entry in recorded if downgrade.named([entry.update], order.packages)]
+    to_restore = [entry for entry in recorded if downgrade.named([entry.update], order.restore)]
+    state = installed.read(context, [*named, *to_restore])
+    entries = _still_installed(named, state, order)
+    _require_allowed(context, order, [name for name in order.packages if not is_image(name)], _updates(entries))
+    # With all their packages, since a downgrade has removed those that the update had added.
+    keys = {(one.update.source, one.update.patch_id) for one in _still_installed(to_restore, state, order)}
+    restored = [_as_restored(one, state) for one in to_restore if (one.update.source, one.update.patch_id) in keys]
+    _require_restorable([name for name in order.restore if not is_image(name)], restored, entries)
+    return entries, restored, state
 
 
-def _choose_images(context: JobContext, order: Downgrade) -> list[Entry]:
-    """Return the updates of the named images, and record the work that takes them back."""
+def _as_restored(entry: Entry, state: Installed) -> Entry:
+    """Return an entry that names the packages to install again; an update that is installed already is accepted."""
+    if entry.downgraded:
+        return entry
+    present = [one.name for one in entry.update.packages if state.versions[one.name] == one.version]
+    return replace(entry, downgraded=present)
+
+
+def _still_installed(entries: Sequence[Entry], state: Installed, order: Downgrade) -> list[Entry]:
+    """Return the updates that the target has; for a step also the downgraded ones, so that it can be repeated."""
+    if not order.is_search_step:
+        return record.still_installed(entries, state.versions, is_unfinished=bool(state.unfinished))
+    usable = [one for one in entries if one.downgraded or record.still_installed([one], state.versions)]
+    return record.still_installed(usable, state.versions, is_unfinished=True)
+
+
+def _choose_images(context: JobContext, order: Downgrade) -> None:
+    """Record the updates of the named images, and the work that downgrades or restores them."""
     if not order.images:
-        return []
-    named = [entry for entry in Record.of_images(context).read() if entry.update.source in order.images]
-    named = [entry for entry in named if entry.update.is_recent(context.now())]
-    services = {(one.project, one.service) for entry in named for one in entry.images}
+        return
+    recorded = [entry for entry in Record.of_images(context).read() if entry.update.source in order.images]
+    services = {(one.project, one.service) for entry in recorded for one in entry.images}
     found = discovery.discover(context.target, to_revive=services)
-    if found.applications.problem:
-        raise _refused(found.applications.problem, Outcome.AGENT_ERROR)
-    entries = image_saving.still_used(named, found.applications)
-    updates = [entry.update for entry in entries]
-    _require_allowed(context, order, order.images, updates)
+    if (applications := found.applications).problem:
+        raise _refused(applications.problem, Outcome.AGENT_ERROR)
+    named = [one for one in recorded if one.update.source in order.packages and one.update.is_recent(context.now())]
+    entries, restored = image_saving.still_used(named, applications), _tried(recorded, order.restore, applications)
+    updates = _updates(_tried(named, order.packages, applications) if order.is_search_step else entries)
+    _require_allowed(context, order, list(filter(is_image, order.packages)), updates)
+    _require_restorable(list(filter(is_image, order.restore)), restored, entries)
+    forward = [one for entry in restored for one in restoring.pending_images(entry, applications)]
     try:
-        works = images.plan(context, found, [one for entry in entries for one in entry.images])
+        works = images.plan(context, found, [one for entry in entries for one in entry.images], forward)
     except MachineError as error:
         raise _refused(plain(error.message)[:2000]) from error
-    context.journal.note(image_work=works, chosen_images=updates)
-    return entries
+    context.journal.note(image_work=works, chosen_images=updates, restored=_updates(restored))
 
 
-def _begin_images(context: JobContext) -> None:
+def _tried(entries: Sequence[Entry], names: Sequence[str], applications: Applications) -> list[Entry]:
+    """Return the updates of the named images that are installed, or that a step has downgraded."""
+    named = [one for one in entries if one.update.source in names]
+    downgraded = [one for one in named if restoring.pending_images(one, applications)]
+    return [*downgraded, *image_saving.still_used([one for one in named if one not in downgraded], applications)]
+
+
+def _begin_images(context: JobContext, order: Downgrade) -> None:
     """Refuse a new guest with the old one's VMID: it may run the same image, and has never run the previous one."""
     facts, stored, system = context.journal.facts, Record.of_images(context), image_saving.system_of(context)
-    patches = {update.patch_id for update in facts.chosen_images}
-    if system and any(one.system not in ("", system) for one in stored.read() if one.update.patch_id in patches):
+    keys = {(one.source, one.patch_id) for one in facts.chosen_images}
+    chosen = [one for one in stored.read() if (one.update.source, one.update.patch_id) in keys]
+    if system and any(one.system not in ("", system) for one in chosen):
         raise _refused("Another system has taken the place of the one that was patched.")
-    stored.forget_earlier_images(one for work in facts.image_work for one in work.updates)
+    planned = [one for work in facts.image_work for one in work.updates]
+    if not order.is_search_step:
+        stored.forget_earlier_images(planned)
+        return
+    unsaved = {as_package(one.image) for one in saved_tags.keep(context.target, planned)}
+    if names := sorted(unsaved.intersection(order.packages)):
+        raise _refused(f"Docker could not tag {first_of(names, 3)}, so the search could not install it again.")
+    services = {(one.project, one.service, one.old_image_id) for one in planned}
+    own = [[one for one in entry.images if (one.project, one.service, one.image_id) in services] for entry in chosen]
+    stored.mark_downgraded(replace(entry, images=its) for entry, its in zip(chosen, own, strict=True) if its)
+
+
+def _updates(entries: Sequence[Entry]) -> list[RecentUpdate]:
+    return [entry.update for entry in entries]
+
+
+def _require_restorable(names: Sequence[str], restored: Sequence[Entry], downgraded: Sequence[Entry]) -> None:
+    """Refuse to restore what this node has not downgraded. The 14 days do not apply: a search must be able to end."""
+    for name in names:
+        if not downgrade.named(_updates(restored), [name]):
+            instead = "Install the update with 'nanny-ops patch GUEST --include-held PACKAGE'."
+            raise _refused(f"This node has not downgraded the present version of {name}. {instead}")
+        if downgrade.named(_updates(downgraded), [name]):
+            raise _refused(f"One step cannot both downgrade and restore {name}.")
 
 
 def _require_allowed(
@@ -133,21 +220,6 @@ def _require_allowed(
     for update in updates:
         if order.patch_ids and update.patch_id not in order.patch_ids:
             raise _refused(f"Another patch has installed the present version of {update.source}; order it again.")
-
-
-def _still_installed(context: JobContext, entries: Sequence[Entry]) -> list[Entry]:
-    versions = {package.name: "" for entry in entries for package in entry.update.packages}
-    query = Query(argv=["sh", "-c", _VERSIONS, "versions", *versions], seconds=60, max_output=200_000)
-    (answer,) = target_query.run_queries(context.target, [query])
-    if answer.code != 0 or not answer.complete:
-        raise StepFailed(Outcome.AGENT_ERROR, f"The installed versions of {context.target_name} could not be read.")
-    is_unfinished = False
-    for row in answer.output.splitlines():
-        match row.split():
-            case [name, state, version] if state not in _ABSENT:
-                versions[name] = version
-                is_unfinished |= state != "installed"
-    return record.still_installed(entries, versions, is_unfinished=is_unfinished)
 
 
 def _refused(reason: str, outcome: Outcome = Outcome.REFUSED) -> StepFailed:

@@ -8,7 +8,7 @@ without passing through the control plane.
 """
 
 import zlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
@@ -40,6 +40,10 @@ class Entry:
     services: list[str] = field(default_factory=list)
     #: For an image: each service that has got it, with the image that it had.
     images: list[ImageUpdate] = field(default_factory=list)
+    #: The packages or services that a downgrade has begun to change, until they were seen with their update again.
+    downgraded: list[str] = field(default_factory=list)
+    #: The SHA-256 of each new version that a downgrade has saved, by the name of its package.
+    new_checksums: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -70,26 +74,64 @@ class Record:
         return cls(packages.own.with_suffix(".images"), shared)
 
     def read(self) -> list[Entry]:
-        """Return the entries, the newest first. Raises OSError."""
-        return self._newest().entries
+        """Return the entries, the newest first. Raises OSError.
+
+        While an update is downgraded, the updates that lead to its old versions are hidden: there is one step back.
+        """
+        found, versions, images = [], set[tuple[str, str]](), set[tuple[str, str]]()
+        for entry in self._newest().entries:
+            if entry.images:
+                own = [one for one in entry.images if (image_key(one), one.image_id) not in images]
+                found.append(replace(entry, images=own))
+            elif versions.isdisjoint((one.name, one.version) for one in entry.update.packages if one.version):
+                found.append(entry)
+            versions.update(
+                (one.name, one.old_version) for one in entry.update.packages if one.name in entry.downgraded
+            )
+            images.update(
+                (key, one.old_image_id) for one in entry.images if (key := image_key(one)) in entry.downgraded
+            )
+        return found
+
+    def change(self, changed: Callable[[Entry], Entry]) -> None:
+        """Replace each entry by the result of a function. Raises OSError."""
+        entries = self._newest().entries
+        if (new := list(map(changed, entries))) != entries:
+            self._write(new)
+
+    def mark_downgraded(self, entries: Iterable[Entry]) -> None:
+        """Note the packages or services of these entries as downgraded, before anything is changed. Raises OSError."""
+        names = {
+            (entry.update.source, entry.update.patch_id): list(map(image_key, entry.images))
+            or [one.name for one in entry.update.packages]
+            for entry in entries
+        }
+
+        def marked(entry: Entry) -> Entry:
+            more = names.get((entry.update.source, entry.update.patch_id), ())
+            return replace(entry, downgraded=sorted({*entry.downgraded, *more}))
+
+        self.change(marked)
 
     def add(self, entries: Sequence[Entry], now: datetime) -> None:
         """Add the updates of a patch, once, and drop those that have expired. Raises OSError."""
         patches = {entry.update.patch_id for entry in entries}
-        kept = [one for one in self.read() if one.update.is_recent(now) and one.update.patch_id not in patches]
+        recent = [one for one in self._newest().entries if one.update.is_recent(now)]
+        # The sender chooses the ID of a patch, and must not be able to uncover what a downgraded update hides.
+        kept = [one for one in recent if one.downgraded or one.update.patch_id not in patches]
         self._write([*entries, *kept])
 
     def forget_earlier(self, updates: Iterable[RecentUpdate]) -> None:
         """Drop the updates that lead to the old versions of these, so that there is one step back. Raises OSError."""
         restored = {(package.name, package.old_version) for update in updates for package in update.packages}
-        entries = self.read()
+        entries = self._newest().entries
         kept = [one for one in entries if restored.isdisjoint((new.name, new.version) for new in one.update.packages)]
         if kept != entries:
             self._write(kept)
 
     def forget_earlier_images(self, restored: Iterable[ImageUpdate]) -> None:
         """Do the same for the images that services get back; one image can have several digests. Raises OSError."""
-        keys, entries = {(one.project, one.service, one.image_id) for one in restored}, self.read()
+        keys, entries = {(one.project, one.service, one.image_id) for one in restored}, self._newest().entries
         kept = [
             replace(entry, images=[one for one in entry.images if (one.project, one.service, one.image_id) not in keys])
             for entry in entries
@@ -106,6 +148,11 @@ class Record:
         record_file.write(self.own, packed)
         if self.shared is not None:
             record_file.write_shared(self.shared, packed)
+
+
+def image_key(update: ImageUpdate) -> str:
+    """Return the name of a service in ``Entry.downgraded``."""
+    return f"{update.project}/{update.service}"
 
 
 def still_installed(

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from nanny_ops.machine.procedure.downgrade import automatic, image_saving, saving
+from nanny_ops.machine.procedure.downgrade import automatic, image_saving, saving, search_step
 from nanny_ops.machine.procedure.job_context import JobContext
 from nanny_ops.machine.targets.script_run import packages_or_none
 from nanny_ops.protocol.downgrade import ACTION, MAX_UPDATES, RecentUpdate
@@ -32,13 +32,17 @@ def with_downgrades(context: JobContext, report: PatchReport, stdout: bytes) -> 
 def packages(context: JobContext, changes: Sequence[PackageChange]) -> list[PackageChange]:
     """Return the changes of the script as they have stayed; to the script, any other version is an upgrade."""
     if context.plan.downgrade is not None:
-        return [replace(one, action=ACTION, security=None) if one.action == "upgrade" else one for one in changes]
+        restored = {package.name for update in context.journal.facts.restored for package in update.packages}
+        older = {one.name for one in changes if one.action == "upgrade"} - restored
+        return [replace(one, action=ACTION, security=None) if one.name in older else one for one in changes]
     names = {package.name for update in context.journal.facts.downgraded for package in update.packages}
     return [one for one in changes if one.name not in names]
 
 
 def _recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | None:
     """Return those of images and packages; None unless both are known, since the list replaces the last one."""
+    if search_step.is_step(context) and context.journal.facts.versions_after_step is None:
+        return None
     of_packages, applications = saving.recent_updates(context, stdout), context.journal.facts.applications
     if saving.MARK not in context.job.script and applications is not None and applications.projects:
         of_packages = []  # only apt saves packages
@@ -51,6 +55,8 @@ def _downgraded(context: JobContext, stdout: bytes) -> list[RecentUpdate]:
     facts = context.journal.facts
     if facts.rolled_back:
         return []
+    if search_step.is_step(context):
+        return facts.still_downgraded
     recreated = {as_package(one.image) for one in facts.changed_images}
     if context.plan.downgrade is None or facts.script_outcome in GOOD:
         return [update for update in facts.downgraded if not is_image(update.source) or update.source in recreated]

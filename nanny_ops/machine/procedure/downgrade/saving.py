@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.machine.packages import note
-from nanny_ops.machine.procedure.downgrade import record
+from nanny_ops.machine.procedure.downgrade import record, search_step
 from nanny_ops.machine.procedure.downgrade.record import Entry, Record
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -98,7 +98,9 @@ def recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | N
     """Return the updates that the target has by the output of the job's last run; None if that does not tell."""
     notes = note.read(stdout)
     has_reported_state = bool(notes.saved_files) or notes.installed is not None or notes.reboot_required is not None
-    if MARK not in context.job.script or not has_reported_state or context.journal.facts.rolled_back:
+    after_step = context.journal.facts.versions_after_step
+    is_known = after_step is not None if search_step.is_step(context) else has_reported_state
+    if MARK not in context.job.script or not is_known or context.journal.facts.rolled_back:
         return None
     try:
         entries = Record.of(context).read()
@@ -111,9 +113,13 @@ def recent_updates(context: JobContext, stdout: bytes) -> list[RecentUpdate] | N
     for change in packages_or_none(stdout) or ():
         versions[change.name] = change.old_version if context.job.dry_run else change.version
     versions |= {name: installed for (name, _), installed in notes.saved_files.items()}
-    is_unfinished = notes.report().leaves_half_installed
-    present = record.still_installed(entries, versions, is_unfinished=is_unfinished)
-    return [_with_files(entry.update, notes) for entry in present]
+    is_unfinished = after_step is None and notes.report().leaves_half_installed
+    present = [
+        one.update for one in record.still_installed(entries, after_step or versions, is_unfinished=is_unfinished)
+    ]
+    sources = {one.source for one in present}  # a rollback may have undone the patch of a needed update
+    present = [replace(one, needs=one.needs and [name for name in one.needs if name in sources]) for one in present]
+    return [_with_files(one, notes) for one in present] if has_reported_state else present
 
 
 def _with_files(update: RecentUpdate, notes: note.Notes) -> RecentUpdate:

@@ -11,7 +11,7 @@ from nanny_ops.machine.procedure.downgrade import saving
 from nanny_ops.machine.procedure.workflow import Workflow, script_options
 from nanny_ops.machine.run import ProcessResult
 from nanny_ops.machine.targets.script_run import RunResult
-from nanny_ops.machine.trust.downgrade import MARK
+from nanny_ops.machine.trust.downgrade import MARK, STEP_MARK
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_report import PatchReport
@@ -53,7 +53,7 @@ class AptGuest:
         self.files: set[tuple[str, str]] = set()
         self.unsavable: set[tuple[str, str]] = set()
         #: Fields of each job, and the facts that it has when its script begins.
-        self.job: Row = {"script": b"#!/bin/sh" + MARK + saving.MARK}
+        self.job: Row = {"script": b"#!/bin/sh" + MARK + STEP_MARK + saving.MARK}
         self.facts: Row = {}
         #: The options of each run of the script, and by its number from 1 a result that takes the place of its work.
         self.options: list[list[str]] = []
@@ -61,6 +61,8 @@ class AptGuest:
         #: What dpkg says in place of the truth, and the output of scripts of the health check by their names.
         self.dpkg_answer: ProcessResult | None = None
         self.answers: dict[str, str] = {}
+        #: Called when a run of the script begins.
+        self.on_script: Callable[[], None] = lambda: None
         #: The version of app after each run.
         self.installations: list[str] = []
         self.report = PatchReport()
@@ -113,6 +115,7 @@ class AptGuest:
 
     def _script(self, options: Sequence[str], version: str, prefix: str) -> RunResult:
         self.options.append(list(options))
+        self.on_script()
         result = self.results.get(len(self.options)) or self._install(options, version)
         (self.play.job_dir / f"{prefix}stdout").write_bytes(result.done.stdout if result.done else b"")
         return result

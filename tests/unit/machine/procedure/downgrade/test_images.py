@@ -10,7 +10,7 @@ import pytest
 
 from nanny_ops.machine.interface.plan import Plan
 from nanny_ops.machine.procedure.applications import discovery, fetch, pull, recreation, saved_tags
-from nanny_ops.machine.procedure.downgrade import image_saving, images, ordered
+from nanny_ops.machine.procedure.downgrade import image_saving, images, ordered, search_step
 from nanny_ops.machine.procedure.downgrade.record import Record
 from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.job_context import JobContext
@@ -201,3 +201,32 @@ def test_no_image_goes_back_in_a_project_that_cannot_be_recreated(
     monkeypatch.setattr(discovery, "discover", lambda *_, **__: found)
     with pytest.raises(StepFailed, match="cannot be recreated"):
         guest.downgrade()
+
+
+def search(guest: Guest, monkeypatch: pytest.MonkeyPatch, *, can_tag: bool = True, **fields: Any) -> JobContext:
+    """Take one step of a search, and return its job."""
+    monkeypatch.setattr(saved_tags, "keep", lambda _, updates: [] if can_tag else updates)
+    order = downgrade.Downgrade(**{"packages": [], "allow_vendor": True, "is_search_step": True} | fields)
+    context = guest.context(downgrade=order)
+    context.remember(protection=guest.protection)
+    ordered.check(context, order)
+    ordered.begin(context, order)
+    for work in context.journal.facts.image_work:
+        guest.runs = work.updates[0].image_id
+    search_step.conclude(context, b"")
+    return context
+
+
+def test_a_search_downgrades_and_restores_an_image_repeatedly(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
+    guest.patch(replace(UPDATE, old_image_id=NEW, old_digest=NEW, image_id=OTHER, digest=OTHER))
+    guest.local.append(OTHER)
+    for direction in ("packages", "packages", "restore", "restore", "packages", "restore"):
+        context = search(guest, monkeypatch, **{direction: [APP]})
+        installed, downgraded = image_saving.recent_updates(context), context.journal.facts.still_downgraded
+        found = (guest.runs, [one.patch_id for one in installed], [one.patch_id for one in downgraded])
+        assert found == ((NEW, [], ["op-2"]) if direction == "packages" else (OTHER, ["op-2"], []))
+
+
+def test_a_search_downgrades_no_image_that_it_cannot_keep(guest: Guest, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(StepFailed, match="could not tag"):
+        search(guest, monkeypatch, can_tag=False, packages=[APP])

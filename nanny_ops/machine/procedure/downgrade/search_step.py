@@ -1,0 +1,136 @@
+"""What a step of a search does in place of a health check: it records exactly which updates the target has now.
+
+The search has a test of its own, and the failure returns on purpose. So a step is not judged, and not rolled back.
+"""
+
+from collections.abc import Sequence
+from dataclasses import asdict, replace
+
+import msgspec
+
+from nanny_ops.errors import MachineError
+from nanny_ops.machine.procedure import target_query
+from nanny_ops.machine.procedure.applications import discovery, update
+from nanny_ops.machine.procedure.downgrade import installed, restoring
+from nanny_ops.machine.procedure.downgrade.record import Entry, Record
+from nanny_ops.machine.procedure.health import baseline as health_baseline
+from nanny_ops.machine.procedure.health import look
+from nanny_ops.machine.procedure.health.baseline import Baseline
+from nanny_ops.machine.procedure.health.look import Look
+from nanny_ops.machine.procedure.job_context import JobContext
+from nanny_ops.machine.procedure.regressions import opening
+from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
+from nanny_ops.machine.procedure.step_error import StepFailed
+from nanny_ops.machine.targets.script_run import RunResult, packages_or_none
+from nanny_ops.protocol.application import Applications, ImageUpdate
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.logic.step_end import StepEnd
+from nanny_ops.protocol.operation import Outcome
+
+_UNREAD = "The services could not be read before this step, so a failed service may not have been restarted."
+_STATE_UNKNOWN = "The installed versions could not be read after this step, so its updates count as downgraded."
+
+
+def is_step(context: JobContext) -> bool:
+    """Return whether a job is a step of a search."""
+    return context.plan.downgrade is not None and context.plan.downgrade.is_search_step
+
+
+def look_before(context: JobContext) -> None:
+    """Read the services once, to know which of them to restart; that asks no server. Raises OSError."""
+    try:
+        context.journal.note(before_step=asdict(_look(context)))
+    except MachineError as error:
+        context.notes.append(f"{_UNREAD} {error.message}")
+
+
+def before(context: JobContext) -> Look | None:
+    """Return the state of the target before a patch or a step; None if it was not read."""
+    if (stored := context.journal.facts.before_step) is not None:
+        return msgspec.convert(stored, Look)
+    baseline = health_baseline.of_job(context)
+    return baseline.before if baseline and not baseline.unread else None
+
+
+def judged(context: JobContext, run_result: RunResult) -> RunResult:
+    """Return the result of a step, which has failed only if a package or an image could not be installed."""
+    if (failure := update.failure(context)) is None:
+        return run_result
+    outcome, why = failure
+    outcome = Outcome.PARTIAL if outcome is Outcome.UNHEALTHY else outcome
+    return replace(run_result, outcome=outcome, reason=f"{why} {run_result.reason}", end=StepEnd.FAILED)
+
+
+def conclude(context: JobContext, stdout: bytes) -> None:
+    """Record which updates the target has after a step, also after one that has failed."""
+    facts = context.journal.facts
+    if facts.versions_after_step is not None:  # by an earlier supervisor
+        return
+    named = [*facts.downgraded, *facts.restored]
+    try:
+        packages, images = Record.of(context), Record.of_images(context)
+        state = installed.read(context, packages.read())
+        applications = _applications(context) if images.read() else Applications()
+        of_packages, of_images = _named(packages.read(), named), _named(images.read(), named)
+        pending = [one for one in of_packages if restoring.pending_packages(one, state)]
+        pending += [one for one in of_images if restoring.pending_images(one, applications)]
+        complete = [one for one in (*of_packages, *of_images) if one not in pending]
+        for record in (packages, images):
+            record.change(lambda entry: replace(entry, downgraded=[]) if _is_among(entry.update, complete) else entry)
+    except (StepFailed, MachineError, OSError) as error:
+        context.log(error)
+        context.notes.append(_STATE_UNKNOWN)
+        return
+    still = [one for one in named if _is_among(one, pending)]
+    context.remember(still_downgraded=still, versions_after_step=state.versions)
+    _note_in_period(context, stdout, complete)
+
+
+def _named(entries: Sequence[Entry], updates: Sequence[RecentUpdate]) -> list[Entry]:
+    keys = {(one.source, one.patch_id) for one in updates}
+    return [one for one in entries if (one.update.source, one.update.patch_id) in keys]
+
+
+def _is_among(wanted: RecentUpdate, entries: Sequence[Entry]) -> bool:
+    return any((one.update.source, one.update.patch_id) == (wanted.source, wanted.patch_id) for one in entries)
+
+
+def _applications(context: JobContext) -> Applications:
+    """Return what Docker runs after the step. Raises MachineError if that is unknown and the step has an image."""
+    found = context.journal.facts.applications or discovery.discover(context.target).applications
+    if found.problem and context.plan.downgrade is not None and context.plan.downgrade.images:
+        raise MachineError(found.problem)
+    context.remember(applications=found)
+    return found
+
+
+def _look(context: JobContext) -> Look:
+    answers = target_query.run_queries(context.target, look.queries(None, read_only=True, states_only=True))
+    return look.parse(answers, states_only=True)
+
+
+def _note_in_period(context: JobContext, stdout: bytes, restored: Sequence[Entry]) -> None:
+    """Add a step to the observation period, or the next check would take it for the work of somebody else."""
+    if (first := before(context)) is None:
+        return
+    store, images = PeriodStore.of(context), context.journal.facts.changed_images
+    try:
+        if (earlier := store.read()) is None:
+            return
+        span = Baseline(order_id=context.job.job_id, before=first, last=_look(context), images=images)
+        if (period := opening.extended(context, earlier, span, packages_or_none(stdout) or ())) is not None:
+            store.write(_with_images(period, restored))
+    except (MachineError, OSError) as error:
+        context.log(error)
+        context.notes.append("The step could not be added to the observation period of the last patch.")
+
+
+def _with_images(period: Period, restored: Sequence[Entry]) -> Period:
+    """Return a period whose patches list their restored images again; a downgrade removes them from that list."""
+    patches = []
+    for patch in period.patches:
+        own: list[ImageUpdate] = [
+            one for entry in restored if entry.update.patch_id == patch.id for one in entry.images
+        ]
+        patches.append(replace(patch, images=[*patch.images, *(one for one in own if one not in patch.images)]))
+    return replace(period, patches=patches)
