@@ -10,7 +10,7 @@ from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.reports import report as report_service
 from nanny_ops.control.reports import subject as report_subject
 from nanny_ops.control.settings import Settings
-from nanny_ops.protocol.regression import Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
 from nanny_ops.protocol.report import WorkReport
 from tests.unit.control.batch_site import PERSON, TEAM
 from tests.unit.control.maintenance.site import Nodes
@@ -34,7 +34,7 @@ def test_subject_of_a_halt_names_only_the_halted_node(nodes: Nodes) -> None:
 def test_report_names_a_regression_and_the_update_that_the_next_node_has_left(nodes: Nodes) -> None:
     def regress(tx: Tx) -> None:
         suspect = SuspectedUpdate(name="tool", source="tool", version="2", why="unit")
-        symptom = Regression(key="k", signal="job", subject="export.service", is_defect=False, suspects=[suspect])
+        symptom = Regression(key="k", signal="job", subject="export.service", how_ended=CRASHED, suspects=[suspect])
         known = KnownRegression(symptom=symptom, found_at=nodes.now, last_seen_at=nodes.now)
         status = patch_status_store.find(tx, "main", patch_status_store.host_key("pve1"))
         assert status is not None

@@ -35,7 +35,7 @@ from nanny_ops.protocol.logic import careful
 from nanny_ops.protocol.maintenance import GuestPlacement
 from nanny_ops.protocol.patch_report import Protection
 from nanny_ops.protocol.prune import PruneResult, Removal
-from nanny_ops.protocol.regression import Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import CRASHED, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import stamp
 from tests.fakes.simulated_cluster import GIB, SimulatedCluster
 from tests.fakes.simulated_fleet import Job
@@ -162,7 +162,8 @@ def with_history(**fields: Any) -> Callable[[Tx], None]:
 
 def with_regression(*, is_weak: bool) -> Callable[[Tx], None]:
     signal, suspects = "error_line" if is_weak else "service", [SuspectedUpdate(name="nginx", why="unit")]
-    symptom = Regression(key="k", signal=signal, subject="nginx.service", is_defect=False, suspects=suspects)
+    ended = "" if is_weak else CRASHED
+    symptom = Regression(key="k", signal=signal, subject="nginx.service", how_ended=ended, suspects=suspects)
     return with_history(regressions=[KnownRegression(symptom=symptom, found_at=NOW, last_seen_at=NOW)])
 
 
@@ -181,7 +182,7 @@ def switch_off(tx: Tx) -> None:
     [
         (with_history(damage=Damage(order_id="p", text="nginx is down.")), "needs repair"),
         (with_regression(is_weak=False), "has a regression"),
-        (with_regression(is_weak=True), "a regression is suspected"),
+        (with_regression(is_weak=True), "something has failed since the patch"),
         (with_history(has_failed=True, is_half_installed=True), "half installed"),
         (with_row(expires_at=None), "has not gone well"),
         (with_row(state="foreign"), "No finished patch"),
