@@ -44,6 +44,8 @@ class RegressionOrder:
     alone: bool = False
     #: The target's last patch that has passed. A node that has not run it gets its state before with the lease.
     patch_id: Name = ""
+    #: The keys of the symptoms that a downgrade or a search tests. The node may repeat a failing request for them.
+    tested: Annotated[list[Name], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -181,6 +183,10 @@ class RegressionCheck:
     unread: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
     #: A sentence for each part that no check can see, such as cron jobs whose outcome is logged nowhere.
     unwatched: Annotated[list[Sentence], MaxLen(MAX_ENTRIES)] = field(default_factory=list)
+    #: The keys of the order's ``tested`` symptoms that it could observe; null without any, and from older agents.
+    tested: Annotated[list[Name], MaxLen(MAX_ENTRIES)] | None = None
+    #: With ``tested``: the seconds by which the target's clock, which dates the symptoms, is ahead of the node's.
+    clock_ahead: Annotated[int, Ge(-(2**31)), Le(2**31)] = 0
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -307,9 +307,9 @@ def _regression_plan(record: PatchRecord, before_patch: BeforePatch | None) -> R
     if check is None:
         return None
     if before_patch is not None and before_patch.is_rolled_back:
-        return RegressionPlan(alone=check.alone)
+        return RegressionPlan(alone=check.alone, tested=check.tested)
     carried = before_patch.baseline if before_patch else ""
-    return RegressionPlan(alone=check.alone, patch_id=check.patch_id, carried=carried)
+    return RegressionPlan(alone=check.alone, patch_id=check.patch_id, carried=carried, tested=check.tested)
 
 
 def _bare(finding: Finding, error: Rejected) -> Finding:

@@ -1,39 +1,38 @@
 """The faults that a downgrade is to end, and what a check says about each. A check only reads; it starts no job."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.symptom_result import SymptomCheck
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching.failure import (
     condition,
-    downgrade_offer,
     failure_history,
     recent_updates,
     regressions,
     repair_check,
     story,
 )
-from nanny_ops.control.patching.failure.known_regression import ERROR_LINE
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState
 from nanny_ops.protocol.logic.health import SERVICES
 from nanny_ops.protocol.patch_report import PatchReport, restored
-from nanny_ops.protocol.regression import Regression, RegressionCheck, RegressionOrder
-from nanny_ops.protocol.text.clock import parse_reported
+from nanny_ops.protocol.regression import MAX_ENTRIES, RegressionOrder
 
 #: The keys of the damage that a patch has left, and of the request's own probes; a regression has a key of its own.
 DAMAGE, PROBES = "@damage", "@probes"
-#: An error line has ended after a silence of so many of its mean intervals, and at least for so long. At a steady
-#: rate, chance gives such a silence in less than one of a hundred tries.
-SILENT_INTERVALS, MIN_SILENCE = 5, timedelta(minutes=2)
+#: The symptoms of one service that begin within this time are one failure.
+SAME_ONSET = timedelta(hours=1)
+_TOO_RARE = "the failure is so rare that its absence during a search would prove nothing."
 
 
 def known(tx: Tx, machine: Machine) -> dict[str, str]:
-    """Return a sentence for the key of each fault that checks have found, or else for each suspicion."""
+    """Return a sentence for the key of each fault that an update has caused, or else for each open failure."""
     found = {}
     if needs_repair(machine):
         told = story.at(tx, machine.agent.team_id, machine.place).story
@@ -44,12 +43,28 @@ def known(tx: Tx, machine: Machine) -> dict[str, str]:
 
 
 def keys(tx: Tx, machine: Machine, request: DowngradeRequest) -> list[str]:
-    """Return the keys of the symptoms by which a request is judged; a lesser one counts only for lack of another."""
+    """Return the keys of the symptoms by which a request is judged; the first key leads.
+
+    A search is for one failure, since an unrelated open failure would outlast every downgrade.
+    """
     found = list(known(tx, machine))
-    lesser = [one.symptom.key for one in regressions.open_at(tx, machine.place) if not one.is_regression]
+    current = regressions.open_at(tx, machine.place)
     if request.probes:
-        return [*(key for key in found if key not in lesser), PROBES]
-    return lesser if request.search and not found else found
+        unrelated = [one.symptom.key for one in current if request.search or not one.is_regression]
+        return [*(key for key in found if key not in unrelated), PROBES]
+    if not request.search or not current:
+        return found
+    return [DAMAGE] if DAMAGE in found else _leading_failure(current)
+
+
+def _leading_failure(current: Sequence[KnownRegression]) -> list[str]:
+    """Return the key of the symptom that the story leads with, and the keys of those that began with it."""
+    lead, *others = sorted(current, key=lambda one: one.order)
+    of_service = [one for one in others if one.symptom.service and one.symptom.service == lead.symptom.service]
+    found = [one.symptom for one in (lead, *of_service) if abs(one.since - lead.since) <= SAME_ONSET]
+    if lead.symptom.signal == "request":  # the node can only repeat a GET of one route
+        found.sort(key=lambda one: not (one.subject.startswith("GET /") and not one.subject.endswith("...")))
+    return [one.key for one in found]
 
 
 def needs_repair(machine: Machine) -> bool:
@@ -63,7 +78,8 @@ def as_check(tx: Tx, machine: Machine, spec: PatchSpec, wanted: Collection[str])
     spec = repair_check.with_probes(tx, failure_history.of(machine.status), spec, machine.agent)
     if set(wanted) <= {DAMAGE, PROBES}:
         return spec
-    check = spec.regression_check or RegressionOrder()
+    tested = [key for key in wanted if key not in (DAMAGE, PROBES)][:MAX_ENTRIES]
+    check = replace(spec.regression_check or RegressionOrder(), tested=tested)
     # Only the script sees that a service was restarted by hand.
     awaits_restart = any(one.waits_for for one in recent_updates.record_of(machine.status).downgraded)
     if spec.probes or DAMAGE in wanted or awaits_restart:
@@ -77,9 +93,8 @@ def read(
 ) -> dict[str, SymptomState]:
     """Return the state of each symptom by a check that has ended, and record a repair that it has shown."""
     report = restored(patch_store.report_of(tx, check.id) or {})
-    seen = report.regression_check or RegressionCheck()
-    read_at = changed_at if seen.unread else check.created_at  # a log that was not read is not silent
-    found = {one.key: _of_regression(one, changed_at, read_at) for one in seen.regressions}
+    test = SymptomCheck.read(tx, check)
+    found = {one.key: test.result(one, changed_at) for one in test.seen.regressions if one.key in wanted}
     found[PROBES] = _of_probes(report)
     if not needs_repair(machine) or repair_check.record(tx, machine.place, check, check, check.updated_at):
         found[DAMAGE] = "ended"
@@ -89,32 +104,15 @@ def read(
 
 
 def unread_probe(tx: Tx, check: StoredOrder, wanted: Collection[str]) -> str:
-    """Return a clause on a probe without a result, if only probes can show these symptoms; no client changes that."""
+    """Return a clause on a test that cannot have a result, however long a search waits; empty for any other test."""
     if not set(wanted) <= {DAMAGE, PROBES}:
-        return ""
+        test = SymptomCheck.read(tx, check)
+        lead = [one for one in test.seen.regressions if one.key == next(iter(wanted))]
+        return _TOO_RARE if test.is_first and any(map(test.is_too_rare, lead)) else ""
     probes = restored(patch_store.report_of(tx, check.id) or {}).probes
     # After the loss of its baseline, "services" has no result and can still show a repair.
     unread = [one for one in probes if one.healthy is None and one.name != SERVICES]
     return f"the probe {unread[0].name} has no result. {unread[0].reason}".strip() if unread else ""
-
-
-def _of_regression(symptom: Regression, changed_at: datetime, read_at: datetime) -> SymptomState:
-    if downgrade_offer.has_failed_since(symptom, changed_at):
-        return "stays"
-    if symptom.signal == ERROR_LINE:
-        return "ended" if _has_fallen_silent(symptom, changed_at, read_at) else "unknown"
-    return "unknown" if symptom.is_open or symptom.signal == downgrade_offer.CRASH else "ended"
-
-
-def _has_fallen_silent(symptom: Regression, changed_at: datetime, read_at: datetime) -> bool:
-    """Return whether an error line had come steadily until a downgrade, and is long overdue since."""
-    since, last_at = parse_reported(symptom.since), parse_reported(symptom.last_at)
-    if since is None or last_at is None or not (symptom.count_since and symptom.count_since.bad):
-        return False
-    if last_at > changed_at:  # no downgrade has followed it
-        return not symptom.is_open
-    interval = max((changed_at - since) / symptom.count_since.bad, changed_at - last_at)
-    return read_at - changed_at >= max(SILENT_INTERVALS * interval, MIN_SILENCE)
 
 
 def _of_probes(report: PatchReport) -> SymptomState:

@@ -1,6 +1,6 @@
 """The regression check: compare a target with its good state, and its logs with the days before its patches."""
 
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from nanny_ops.errors import MachineError
@@ -10,7 +10,7 @@ from nanny_ops.machine.procedure.health import carrying
 from nanny_ops.machine.procedure.health.baseline import BaselineStore
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.regressions import changes, events, foreign, ledger, opening, states
+from nanny_ops.machine.procedure.regressions import changes, events, foreign, ledger, opening, retest
 from nanny_ops.machine.procedure.regressions.period import Period, PeriodStore
 from nanny_ops.machine.procedure.regressions.seen import Seen
 from nanny_ops.machine.procedure.step_error import StepFailed
@@ -26,6 +26,14 @@ NO_RECORD = "This node has no record of the target's state before its patch."
 REPLACED = "Another system has taken the place of the one that was patched."
 FORBIDDEN = "This node's policy allows no patch of the target, and so no regression check."
 LOGS_FORBIDDEN = "Its logs were not read: another node has patched it, and this node's policy limits investigations."
+
+
+@dataclass
+class _Tested:
+    """As in ``RegressionCheck``."""
+
+    keys: list[str] = field(default_factory=list)
+    clock_ahead: int = 0
 
 
 def alone(context: JobContext) -> RunResult:
@@ -45,10 +53,10 @@ def record(context: JobContext) -> None:
     plan = context.job.regression_check
     if plan is None or context.cancelled or context.journal.facts.regression_check is not None:
         return
-    store, period, unread = PeriodStore.of(context), None, list[str]()
+    store, period, unread, tested = PeriodStore.of(context), None, list[str](), _Tested()
     try:
         period = store.read()
-        period = _checked(context, plan, period, unread)
+        period = _checked(context, plan, period, unread, tested)
         if period is None:
             store.remove()
         else:
@@ -61,6 +69,8 @@ def record(context: JobContext) -> None:
     if period is not None:
         result = replace(result, patch_ids=[patch.id for patch in period.patches], regressions=period.reported)
         result = replace(result, unwatched=[text[:1024] for text in period.unwatched])
+    if plan.tested:
+        result = replace(result, tested=tested.keys, clock_ahead=tested.clock_ahead)
     context.remember(regression_check=result)
 
 
@@ -89,7 +99,9 @@ def read_logs(
     return replace(period, good_days=found.good_days, unwatched=found.unwatched), seen
 
 
-def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, unread: list[str]) -> Period | None:
+def _checked(
+    context: JobContext, plan: RegressionPlan, period: Period | None, unread: list[str], tested: _Tested
+) -> Period | None:
     """Return the period after this check. Raises MachineError and StepFailed if the check shows nothing."""
     if not plan.is_allowed:
         raise MachineError(FORBIDDEN)
@@ -97,9 +109,11 @@ def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, u
     period = _adopted(context, plan, period) or period
     if period is None:
         raise MachineError(NO_RECORD)
+    earlier, period = period, retest.reopened(period, plan.tested)
     if not period.is_due(context.now()):
         return period
-    present = states.read(context, period)
+    present = retest.read_states(context, period, plan.tested)
+    tested.clock_ahead = retest.clock_ahead(context, present)
     if present.look.served.system != period.system:
         unread.append(REPLACED)
         return None
@@ -110,8 +124,10 @@ def _checked(context: JobContext, plan: RegressionPlan, period: Period | None, u
     may_read = plan.may_read_logs or not period.good_state.is_carried
     period, seen = read_logs(context.target, period, present.look, context.now(), unread, may_read=may_read)
     seen = replace(seen, symptoms=[*present.symptoms, *seen.symptoms], look=present.look, may_read_logs=may_read)
-    seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled)
-    return ledger.updated(context.target, period, seen, context.now(), unread)
+    seen = replace(seen, stopped=present.stopped, unsettled=present.unsettled, tested=plan.tested)
+    period = ledger.updated(context.target, period, seen, context.now(), unread)
+    period, tested.keys = retest.judged(context, earlier, period, seen, unread)
+    return period
 
 
 def _require_sight(context: JobContext) -> None:

@@ -96,6 +96,7 @@ def _to_symptom(found: symptoms.Symptom, everything: Sequence[symptoms.Symptom])
         state=_STATES[found.state],
         since=stamp(found.since),
         last_at=stamp(since.last_bad),
+        worked_at=stamp(since.last_good),
         text=found.text,
         before=found.before_text,
         count_before=Tally(good=before.good, bad=before.bad),

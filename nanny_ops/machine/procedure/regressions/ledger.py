@@ -5,7 +5,7 @@ from datetime import datetime
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure.health.logs import symptoms
-from nanny_ops.machine.procedure.regressions import changes, evidence, leads, old_versions
+from nanny_ops.machine.procedure.regressions import changes, evidence, following, leads, old_versions
 from nanny_ops.machine.procedure.regressions.period import KEPT, Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.machine.procedure.regressions.seen import Seen
@@ -18,7 +18,6 @@ from nanny_ops.protocol.regression import (
     MAX_ENTRIES,
     OBSERVATION_PERIOD,
     OF_THE_WEB,
-    UNUSED,
     Regression,
     SuspectedUpdate,
 )
@@ -46,6 +45,7 @@ def updated(target: Commands, period: Period, seen: Seen, now: datetime, unread:
     failing = [one for one in seen.symptoms if one.regression.state == FAILS]
     failing = [one for one in failing if one.regression.service not in seen.stopped]
     new = [found for one in failing if (found := _as_new(period, one, earlier.get(one.regression.key)))]
+    new = [one for one in new if one.regression.key not in earlier.keys() & seen.tested]
     new.sort(key=lambda one: (one.regression.key in earlier, one.regression.signal == "error_line"))
     readings, waiting = Readings(target), list[str]()
     gathered = {one.key: one for one in _with_evidence(readings, period, new, seen, now, waiting)}
@@ -128,6 +128,8 @@ def _as_return(period: Period, symptom: Symptom, known: Regression) -> Symptom:
 
 def _followed(period: Period, known: Regression, present: Regression | None, seen: Seen, now: datetime) -> Regression:
     """Return a regression of an earlier check in its present state; its beginning and its evidence stay."""
+    if present is not None and present.worked_at > known.worked_at:
+        known = replace(known, worked_at=present.worked_at)
     if not known.is_open:
         return known
     if present is not None and present.state == FAILS:
@@ -176,17 +178,7 @@ def _state(period: Period, known: Regression, present: Regression | None, seen: 
     last = seconds(known.last_at)
     if seen.has_read_logs and time - last > _QUIET[known.signal]:
         return ENDED
-    return _after_replacement(period, known)
-
-
-def _after_replacement(period: Period, known: Regression) -> str:
-    """Return the state of a counted symptom by whether it has occurred since a suspect was replaced."""
-    replaced = [period.changed_at.get(changes.bare(one.name), 0) for one in known.suspects if not one.is_installed]
-    if max(replaced, default=0) < seconds(known.last_at) or not replaced:
-        return FAILS
-    # No success can show the end of a crash. The next one opens it again.
-    has_no_successes = known.signal in ("process", "error_line")
-    return ENDED if has_no_successes and not known.suspects[0].is_installed else UNUSED
+    return following.after_downgrade(period, known, time if seen.has_read_logs else 0)
 
 
 def _with_evidence(

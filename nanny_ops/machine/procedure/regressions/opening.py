@@ -12,7 +12,7 @@ from nanny_ops.machine.procedure.health import difference, uses
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.logs.counts import Events
 from nanny_ops.machine.procedure.job_context import JobContext
-from nanny_ops.machine.procedure.regressions import changes, events, faults, foreign, states, stops
+from nanny_ops.machine.procedure.regressions import changes, events, faults, foreign, retest, states, stops
 from nanny_ops.machine.procedure.regressions.period import (
     KEPT,
     OBSERVED,
@@ -42,6 +42,8 @@ _COUNTED = "events-before.json"
 
 def before_patch(context: JobContext) -> None:
     """Count the events of the earlier days while nothing is changed, since the log of a container goes with it."""
+    if context.plan.downgrade is not None and not context.is_clone:
+        retest.before_downgrade(context)
     baseline = health_baseline.of_job(context)
     if baseline is None or not baseline.before.time or context.is_clone or context.plan.downgrade is not None:
         return

@@ -119,6 +119,20 @@ class GoodDays:
 
 
 @dataclass(frozen=True, kw_only=True)
+class SymptomTest:
+    """How downgrades and searches test one symptom."""
+
+    #: The beginning of that symptom; a later symptom with the same key gets a new test.
+    since: str
+    #: The successes after a step that show the end of the symptom.
+    successes: int = 1
+    #: The front page of the site at which the node has reproduced a failing request.
+    site: str = ""
+    #: The parts that could not be read while the symptom was visible, and therefore cannot hide it.
+    unread: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Period:
     """The recent patches of a target, its last good state, and its symptoms."""
 
@@ -148,6 +162,8 @@ class Period:
     ended_at: dict[str, int] = field(default_factory=dict)
     #: By key, the kinds of errors that each open symptom has had.
     error_kinds: dict[str, list[str]] = field(default_factory=dict)
+    #: By key, the tests of the symptoms that a downgrade or a search has tested.
+    tests: dict[str, SymptomTest] = field(default_factory=dict)
 
     @property
     def installations(self) -> list[ObservedPatch]:

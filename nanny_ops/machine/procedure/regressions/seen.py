@@ -20,3 +20,5 @@ class Seen:
     #: As in ``States``.
     stopped: set[str] = field(default_factory=set)
     unsettled: set[str] = field(default_factory=set)
+    #: The keys of the symptoms that a downgrade or a search tests. Their return is no new failure.
+    tested: list[str] = field(default_factory=list)

@@ -235,7 +235,7 @@ def test_earlier_failures_do_not_outlast_a_downgrade_that_the_guest_misdates(
         guest.run_job(works=False)
     assert [one.state for one in guest.check().regressions] == [FAILS]
     guest.patch("downgrade", tool="1")
-    assert [one.state for one in guest.check().regressions] == [state]
+    assert [one.state for one in guest.after(DAY).check().regressions] == [state]
 
 
 def test_a_downgrade_clears_nothing_until_its_service_is_restarted(guest: Guest) -> None:

@@ -98,7 +98,7 @@ def test_a_crash_that_a_further_version_brings_back_is_put_down_to_that(guest: G
             guest.run_job(works=False)
         assert [one.version for one in guest.firm()[APP].suspects] == [version]
         install(guest, "app", "1", "")
-        assert guest.firm()[APP].state == ENDED
+        assert guest.after(DAY).firm()[APP].state == ENDED
 
 
 @pytest.mark.parametrize("was_checked", [True, False])
