@@ -1,6 +1,7 @@
 """Give each finding the change behind it, and summarise all changes as a timeline."""
 
 import itertools
+import math
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -12,7 +13,7 @@ from nanny_ops.diagnosis.sources.log_line import LogLine
 from nanny_ops.diagnosis.sources.package_history import Change, instant, release_of, runs
 from nanny_ops.diagnosis.sources.service_parts import Parts, by_name
 from nanny_ops.diagnosis.survey import Survey
-from nanny_ops.diagnosis.suspected_changes import Suspect, changes, suspected
+from nanny_ops.diagnosis.suspected_changes import Suspect, changes, patched_since, suspected
 from nanny_ops.diagnosis.ties import Strength, Tie, new_series
 from nanny_ops.protocol.diagnosis import Cause, PlanStep, TimelineEntry
 from nanny_ops.protocol.text.clock import stamp
@@ -32,6 +33,7 @@ class History:
     suspects: list[Suspect]
     now: int
     release: str = ""
+    patched_since: float = math.inf
 
     def explain(self, cause: Cause, values: Values) -> Cause:
         """Return a finding with the changes behind it in its title, evidence and plan."""
@@ -97,7 +99,7 @@ class History:
         if known := next((suspect for name in names for suspect in self.suspects if suspect.name == name), None):
             return known
         parts = by_name(names[0]) if names else Parts(products=frozenset())
-        return Suspect(name="", parts=parts, changes=self.changes, now=self.now)
+        return Suspect(name="", parts=parts, changes=self.changes, now=self.now, patched_since=self.patched_since)
 
     def _told(self, change: Change) -> str:
         upgrades = (run for run in runs(self.changes) if change in run and any(map(release_of, run)))
@@ -118,7 +120,7 @@ def read_history(survey: Survey) -> History:
     suspects, known = suspected(survey), changes(survey)
     steps = [change for change in known if release_of(change) and change.name != "pve-manager"]
     name = extract(r'^PRETTY_NAME="?([^"\n]+)', release.text) if len(runs(steps)) == 1 else ""
-    return History(changes=known, suspects=suspects, now=now(survey), release=name)
+    return History(changes=known, suspects=suspects, now=now(survey), release=name, patched_since=patched_since(survey))
 
 
 def _entry(change: Change, kind: str, text: str, *, related: bool = False) -> TimelineEntry:

@@ -1,6 +1,7 @@
 """Find the changes behind the services that fail, log errors or are asked about."""
 
 import itertools
+import math
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -15,6 +16,7 @@ from nanny_ops.diagnosis.sources.machine_changes import booted
 from nanny_ops.diagnosis.sources.package_history import PERIOD_DAYS, Change, package_changes
 from nanny_ops.diagnosis.sources.question_focus import focus
 from nanny_ops.diagnosis.sources.recent_logs import DAY, logged
+from nanny_ops.diagnosis.sources.recent_patches import recent_patches
 from nanny_ops.diagnosis.sources.service_parts import Parts, by_name
 from nanny_ops.diagnosis.sources.unit_table import is_failing, is_incidental, stem, unit_journal, unit_lines, units
 from nanny_ops.diagnosis.sources.unit_trails import Trail, is_rerouted, trails
@@ -41,6 +43,8 @@ class Suspect:
     parts: Parts
     changes: list[Change]
     now: int
+    #: As :func:`patched_since` returns it.
+    patched_since: float = math.inf
     failing: bool = False
     #: The question is about it.
     named: bool = False
@@ -59,6 +63,8 @@ class Suspect:
 
     def _stands(self, tie: Tie) -> bool:
         change = tie.change
+        if change.action == "upgraded" and change.time >= self.patched_since:
+            return False
         if tie.strength >= Strength.NAMED:
             return True
         if change.is_file and is_default(change, self.changes):
@@ -91,6 +97,17 @@ def changes(survey: Survey) -> list[Change]:
     start = optional(booted, survey) or 0
     own = [file for file in files if not (-120 < file.time - start < 5 and re.fullmatch(_WRITTEN_AT_BOOT, file.name))]
     return sorted(packages + own, key=lambda change: -change.time)
+
+
+def patched_since(survey: Survey) -> float:
+    """Return the time from which on upgrades belong to the observed patches; infinite without such a patch.
+
+    Their timing makes them no suspects: the regression check looks for direct evidence, and the search tests them.
+    """
+    recent = optional(recent_patches, survey)
+    if recent is None or not recent.patches:
+        return math.inf
+    return now(survey) - max(patch.age for patch in recent.patches) - DAY  # an age counts from the end of a patch
 
 
 @shared
@@ -139,7 +156,7 @@ def suspected(survey: Survey) -> list[Suspect]:
         if not read and not any(map(_REPORTERS.match, parts.products)) and len(found) < len(services) + MAX_LOGS:
             named = any(map(focus(survey).covers, parts.products))
             found.append(Suspect(name=source, parts=parts, changes=known, now=time, named=named, errors=lines))
-    return found
+    return [replace(suspect, patched_since=patched_since(survey)) for suspect in found]
 
 
 def _with_log(survey: Survey, suspect: Suspect, trail: Trail | None) -> Suspect:

@@ -21,6 +21,8 @@ _ROUTINE = (
     "|apparmor.d/cache|console-setup|selinux/[^/]*/policy|fonts)/|^/etc/(ld.so.cache|mtab|adjtime|machine-id|hostname"
     "|mailcap|shells|blkid.tab|g?shadow|group|sub[ug]id|pass.d|[.][^/]*|zfs/zpool.cache|apk/world)$|[-~]$|[.](sw.|lock)$"
 )
+#: The files that nanny-ops writes into a target, such as its apt pins, have its name.
+_OURS = re.compile(r"^/etc/.*nanny-ops")
 _NEWEST = f"-mtime -{PERIOD_DAYS} -exec ls -dt '{{}}' +"
 _IN_ETC = (
     f"find /etc /usr/local/etc -xdev ! -type d {_NEWEST} | grep -v -E '{_ROUTINE}' | head -n {MAX_FILES}; "
@@ -60,7 +62,7 @@ def listings(survey: Survey) -> tuple[Output, ...]:
 
 @shared
 def file_changes(survey: Survey) -> list[Change]:
-    """Return the files that were written in the period, latest first. Raises Unchecked."""
+    """Return the files that were written in the period, and not by nanny-ops, latest first. Raises Unchecked."""
     in_etc, of_applications, modules, folders = listings(survey)
     outputs = in_etc.require(any_status=True), of_applications
     times = file_times(survey, (path for output in outputs for path in output.findall(rf"(?a)^{PLAIN_PATH}$")))
@@ -78,6 +80,7 @@ def file_changes(survey: Survey) -> list[Change]:
             changes.append(replace(folder, name=f"{folder.name}/"))
     changes += _dated(modules)
     recent = [change for change in changes if -DAY < now(survey) - change.time < PERIOD_DAYS * DAY]
+    recent = [change for change in recent if not _OURS.match(change.name)]
     return sorted(recent, key=lambda change: -change.time)
 
 

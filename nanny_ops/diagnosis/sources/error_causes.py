@@ -1,8 +1,6 @@
 """The causes that programs name in their errors. Probes search logs for them, and a regression check reads one line."""
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
 
 from nanny_ops.diagnosis.sources import decisive_line
 
@@ -45,7 +43,6 @@ PRODUCTS = {
     5672: "amqp|rabbit",
     1883: "mqtt",
 }
-_CRASH = re.compile(r"[Ss]egmentation fault|segfault|(?:SIG|/|signal )(?:SEGV|ABRT|ILL|BUS)\b")
 #: Errors of a program's code, which neither its settings nor a peer would cause. Case matters here.
 _DEFECT = re.compile(
     r"\b(?:Import|ModuleNotFound|Syntax|Indentation|Name|Attribute|Type|Reference|UnboundLocal|Assertion|Recursion"
@@ -53,42 +50,8 @@ _DEFECT = re.compile(
     r"|PHP Parse error|Uncaught Error\b"
     r"|[Uu]ndefined (?:symbol|function|method|subroutine|constant|(?:\w+ )?class)|Can't locate|Cannot find module"
     r"|error while loading shared libraries|version `[^']+' not found|[Aa]ssertion .*fail|^panic: runtime error"
-    f"|a nil value|{_CRASH.pattern}"
+    r"|a nil value|[Ss]egmentation fault|segfault|(?:SIG|/|signal )(?:SEGV|ABRT|ILL|BUS)\b"
 )
-_EXCEPTION = re.compile(r"\w(?:Error|Exception)\b|Uncaught | in /\S+\.py$")
-
-
-@dataclass(frozen=True)
-class Cause:
-    """A sentence on a cause outside the failing program."""
-
-    text: str
-    #: False if an update of that program could bring it about too, as a stricter unit does a read-only folder.
-    is_certain: bool = True
-
-
-NO_ANSWER = Cause("A server that it needs has not answered.", is_certain=False)
-WAS_KILLED = Cause("It was killed, by a user or for lack of memory.")
-_OF_MACHINE = {
-    DISK_FULL: Cause("A disk or a quota is full."),
-    NO_MEMORY: Cause("It has run out of memory."),
-    KILLED: WAS_KILLED,
-    DISK_ERROR: Cause("A disk or a network share has failed."),
-}
-_CAUSES = {
-    **_OF_MACHINE,
-    f"{LOOKUP_FAILED}|{UNKNOWN_HOST}": Cause("The name of a server could not be resolved."),
-    UNREACHABLE: Cause("A server that it needs could not be reached."),
-    EXPIRED: Cause("A certificate has expired, or is not valid yet."),
-    LOCKED: Cause("Another process holds a lock that it needs."),
-    TOO_MANY_CLIENTS: Cause("A database has too many connections."),
-    IN_USE: Cause("Its port is in use.", is_certain=False),
-    READ_ONLY: Cause("A file system is read-only for it.", is_certain=False),
-    f"{TOO_MANY_FILES}|{NO_FORK}": Cause("It has reached its limit of files or processes.", is_certain=False),
-    f"{_REJECTED}|{SERVER_REFUSES}": Cause("Another server has refused its request.", is_certain=False),
-    DENIED: Cause("It lacks a permission.", is_certain=False),
-    f"{SERVER_GONE}|timed out|i/o timeout|is unreachable": NO_ANSWER,
-}
 
 
 def says(expression: str, line: str) -> bool:
@@ -101,28 +64,6 @@ def is_of_surroundings(line: str) -> bool:
     return says("|".join(_OF_SURROUNDINGS), line) or decisive_line.blames_another(line)
 
 
-def in_lines(lines: Sequence[str]) -> Cause | None:
-    """Return the surest cause that some errors name."""
-    # No peer may crash a program, and a busy server always has a line on some peer.
-    has_crashed = any(map(_CRASH.search, lines))
-    for expression, cause in (_OF_MACHINE if has_crashed else _CAUSES).items():
-        if any(says(expression, line) for line in lines):
-            return cause
-    if has_crashed or not any(decisive_line.blames_another(line) and not is_defect(line) for line in lines):
-        return None
-    return NO_ANSWER
-
-
-def names_database(line: str) -> bool:
-    """Return whether an error speaks of a server that keeps data."""
-    return says("|".join([*PRODUCTS.values(), r"sqlstate|\bsql\b|database|ldap"]), line)
-
-
 def is_defect(line: str) -> bool:
     """Return whether a line tells of a crash or of faulty code."""
     return _DEFECT.search(line) is not None
-
-
-def points_at_its_cause(line: str) -> bool:
-    """Return whether the files in an error are at fault. An ordinary exception only names the code that raised it."""
-    return is_defect(line) or _EXCEPTION.search(line) is None
