@@ -138,7 +138,7 @@ def test_an_update_goes_back_though_the_agent_is_killed_and_is_held_until_a_newe
     assert guest.sh("read_notes").split() == ["monday", "tuesday"]
 
 
-def test_a_search_waits_for_the_restart_of_a_spared_service_and_its_command_works(site: Site) -> None:
+def test_a_search_cannot_test_a_spared_service_and_its_commands_work(site: Site) -> None:
     vmid = site.post.vmid
     guest = Guest(site.container(vmid))
     guest.sh(SHOP.replace("shop.service", "docker-shop.service").replace("--now shop", "--now docker-shop"))
@@ -147,9 +147,14 @@ def test_a_search_waits_for_the_restart_of_a_spared_service_and_its_command_work
     search = f"patch downgrade {vmid} libtill-perl --search --probe http://127.0.0.1:8080/buy --yes"
 
     result = " ".join(succeed(site, search, exit_code=17).split())
+    assert "it does not restart docker-shop.service" in result
+    assert guest.sh("dpkg-query -W libtill-perl").split() == ["libtill-perl", "1.0-2"]
+    assert f"patch downgrade {vmid} libtill-perl" in result
+    by_name = f"patch downgrade {vmid} libtill-perl --probe http://127.0.0.1:8080/buy --yes"
+    result = " ".join(succeed(site, by_name, exit_code=13).split())
     assert "not yet in effect: docker-shop.service still runs the newer version" in result
     succeed(site, re.findall(r"Run 'nanny-ops ([^']+)'", result)[0])
-    assert "The symptom has ended." in succeed(site, search)
+    assert "The check shows no symptom." in succeed(site, by_name)
 
     pin_file = guest.container.rootfs / PIN_FILE.lstrip("/")
     assert "libtill-perl" in pin_file.read_text()
@@ -232,8 +237,8 @@ def test_a_search_clears_the_innocent_update_and_keeps_the_guilty_one_back(site:
     guest.sh("systemctl restart shop; echo monday >/srv/orders")
 
     output = succeed(site, f"patch downgrade {vmid} --search --probe {page} --yes")
-    assert "Downgraded libtill-perl to 1.0-1.\nThe symptom has ended." in output
-    assert "Not the cause, and installed again: shop." in output
+    assert "The faulty update is libtill-perl." in output
+    assert "1 other update is installed again." in output
     assert guest.sh("dpkg-query -W libtill-perl shop").split() == ["libtill-perl", "1.0-1", "shop", "1.0-2"]
     assert guest.sh(f"curl --fail --silent {page}; cat /srv/orders").split() == ["shop", "monday"]
     assert guest.sh("grep ^Package: /etc/apt/preferences.d/00-nanny-ops-downgrades") == "Package: libtill-perl"

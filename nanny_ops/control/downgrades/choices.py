@@ -1,4 +1,4 @@
-"""The recent updates of a target, the likeliest cause of a fault first."""
+"""The recent updates of a target, with what uses them and the security fixes that they contain."""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -56,15 +56,11 @@ def of(tx: Tx, machine: Machine, now: datetime, *, allow_vendor: bool) -> list[D
 
 
 def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
-    """Return the likely packages and the possible ones; those of a suspicion count only without a worse fault."""
-    own, known = failure_history.of(machine.status), regressions.open_at(tx, machine.place)
+    """Return the likely packages and the possible ones. A later failure adds only its known cause."""
+    own = failure_history.of(machine.status)
     is_broken = condition.needs_repair_check(own)
     likely, possible = (list(own.likely), list(own.candidates or own.search.guessed)) if is_broken else ([], [])
-    if is_broken or any(one.is_regression for one in known):
-        known = [one for one in known if one.is_regression]
-    for one in known:
-        likely += one.likely
-        possible += one.suspects
+    likely += [version for one in regressions.open_at(tx, machine.place) for version in one.likely]
     return [name for name, _ in likely], [name for name, _ in possible]
 
 

@@ -1,4 +1,4 @@
-"""The sentences with which a downgrade ends."""
+"""The sentences with which a named downgrade ends. A search uses some of them too."""
 
 from collections.abc import Sequence
 
@@ -11,10 +11,9 @@ from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.image_name import short
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.patch_report import StaleService
-from nanny_ops.protocol.text.plural import counted
 
 HELD = "A downgraded version is held back until there is a newer one."
-HOW_TO_GO_ON = "If it fails again, repeat the search, which goes on from here."
+REBOOT = "A reboot is required; until then some programs may run the newer version."
 
 
 def sources(updates: Sequence[RecentUpdate]) -> str:
@@ -22,22 +21,21 @@ def sources(updates: Sequence[RecentUpdate]) -> str:
     return join_names(dict.fromkeys(one.source for one in updates))
 
 
+def older_versions(updates: Sequence[RecentUpdate]) -> str:
+    """Return a sentence on the versions to which some updates were downgraded."""
+    older = join_names(f"{one.source} to {short(own.old_version)}" for one in updates for own in one.packages[:1])
+    return f"Downgraded {older}."
+
+
 def summary(progress: Progress, outcome: Outcome, result: str) -> str:
     """Return a result with the versions that the target has now."""
     lines = [result]
     if progress.downgraded:
-        older = join_names(
-            f"{one.source} to {short(own.old_version)}" for one in progress.downgraded for own in one.packages[:1]
-        )
-        lines = [f"Downgraded {older}.", result, HELD]
+        lines = [older_versions(progress.downgraded), result, HELD]
     elif not progress.has_changed and outcome is not Outcome.REFUSED:  # a refusal says so itself
         lines.append("No package was changed.")
-    if progress.cleared:
-        lines.append(f"Not the cause, and installed again: {join_names(progress.cleared)}.")
-    if progress.skipped:
-        lines.append(f"Could not be tried alone: {join_names(progress.skipped)}.")
     if progress.needs_reboot and progress.downgraded:
-        lines.append("A reboot is required; until then some programs may run the newer version.")
+        lines.append(REBOOT)
     return " ".join(lines)
 
 
@@ -83,19 +81,20 @@ def how_to_undo(machine: Machine, updates: Sequence[RecentUpdate]) -> str:
 
 
 def ended(machine: Machine, progress: Progress) -> str:
-    """Return the result once no symptom is left. An earlier downgrade may be needless, or have ended another fault."""
+    """Return the result once no symptom is left."""
     if not progress.guilty:
         return "The check shows no symptom."
-    lines, own = ["The symptom has ended."], {one.source for one in progress.downgraded}
+    return f"The symptom has ended. {earlier_downgrades(machine, progress)}".strip()
+
+
+def earlier_downgrades(machine: Machine, progress: Progress) -> str:
+    """Return the sentences on other downgrades, which may be needless or may have ended another fault."""
+    lines: list[str] = []
+    own = {one.source for one in progress.downgraded}
     for update in machine.downgraded:
         if update.source not in own and downgrade_offer.is_plain_name(update.source):
             lines += [f"The earlier downgrade of {update.source} is still in place.", how_to_undo(machine, [update])]
     return " ".join(lines)
-
-
-def choose_yourself(machine: Machine) -> str:
-    """Return the next step if a search cannot see the symptom."""
-    return f"Choose the update yourself; '{downgrade_offer.command(machine.named)}' lists them."
 
 
 def stays(machine: Machine, progress: Progress) -> str:
@@ -106,16 +105,6 @@ def stays(machine: Machine, progress: Progress) -> str:
     if machine.updates:
         lines.append(f"'{downgrade_offer.command(machine.named)}' lists the other updates.")
     return " ".join(lines)
-
-
-def not_found(machine: Machine, progress: Progress) -> str:
-    """Return the result of a search that has no update left to try."""
-    start = "One symptom has ended, but another one stays." if progress.guilty else "The symptom stays."
-    untried = [one for one in machine.updates if one.source not in (*progress.cleared, *progress.skipped)]
-    if not untried:
-        return f"{start} To look for another cause, run 'nanny-ops investigate {machine.named}'."
-    rest = counted(len(untried), "update was", "updates were")
-    return f"{start} {rest} not tried; see '{downgrade_offer.command(machine.named)}', or repeat the search."
 
 
 def failure(patch: StoredOrder, subject: str) -> str:

@@ -1,4 +1,4 @@
-"""The kind ``downgrade``: a parent order, which places the patch that downgrades and the check that follows it."""
+"""The kind ``downgrade``: a parent order, which places the patches and checks of a named downgrade or a search."""
 
 from dataclasses import replace
 from datetime import datetime
@@ -12,7 +12,9 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.downgrades import course
 from nanny_ops.control.downgrades import plan as downgrade_plan
 from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
+from nanny_ops.control.downgrades.search import driver
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.parent import ParentKind, lock
 from nanny_ops.control.orders.store import order_store, wakeup_store
@@ -35,7 +37,11 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
 
     def advance(self, tx: Tx, order: StoredOrder, now: datetime) -> datetime | None:
         """Advance by one step."""
-        return course.advance(tx, order, now)
+        run = ParentOrder(tx, order, now)
+        if not run.awaits_child():
+            run.start()
+            (driver if run.spec.search else course).advance(run)
+        return run.due_at
 
     def admit(self, tx: Tx, parent: StoredOrder, child: StoredOrder, now: datetime) -> str:
         """Let every step begin; a patch asks the gate itself, as a single order does."""
@@ -43,16 +49,26 @@ class DowngradeKind(ParentKind[DowngradeRequest, DowngradeRun]):
         return ""
 
     def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
-        """Place no further step. One that runs is finished, since a stopped dpkg would leave the target worse."""
+        """Place no further step. A running step is finished, because a stopped dpkg would leave the target worse.
+
+        A search still installs all updates again, and that order is never withdrawn.
+        """
         if order.status not in OPEN:
             return None
         progress = replace(order.result_as(Progress), is_cancelled=True)
+        is_search = order.request_as(DowngradeSpec).search
         step = order_store.find(tx, progress.orders[-1]) if progress.step else None
-        if step is not None and step.status in (Status.PENDING, Status.DELIVERED):
+        is_restoring = progress.search is not None and progress.search.ending is not None
+        if step is not None and step.status in (Status.PENDING, Status.DELIVERED) and not is_restoring:
             lifecycle.cancel(tx, step, "Its downgrade was cancelled.", now)
+        if progress.search is not None:
+            progress.search.question = None
         lifecycle.log_audit(tx, order, "cancel", now)
         wakeup_store.add(tx, order, now)
-        return lifecycle.change(tx, order, result=msgspec.to_builtins(progress), reason="It ends after this step.")
+        reason = (
+            "The search ends after it has installed all updates again." if is_search else "It ends after this step."
+        )
+        return lifecycle.change(tx, order, result=msgspec.to_builtins(progress), reason=reason)
 
     def describe(self, order: StoredOrder) -> dict[str, Any]:
         """Return the target, and what was asked for."""

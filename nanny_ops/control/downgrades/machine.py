@@ -1,6 +1,6 @@
 """The guest or host that a downgrade is for, with what is stored about it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
@@ -48,3 +48,7 @@ class Machine:
             updates=recent_updates.of(tx, status),
             downgraded=[one.update for one in recent_updates.record_of(status).downgraded],
         )
+
+    def refreshed(self, tx: Tx) -> "Machine":
+        """Return the target with the patch status that this transaction has written since."""
+        return replace(self, status=patch_status_store.find(tx, *self.place))

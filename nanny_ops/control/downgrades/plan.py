@@ -1,6 +1,5 @@
 """Plan a downgrade: the updates that it takes back, the fixes that it removes, and what refuses it."""
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -8,24 +7,23 @@ from nanny_ops.control.accounts.principal import Person
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies import storage_server
-from nanny_ops.control.downgrades import choices, course, ending, names, steps, symptoms
+from nanny_ops.control.downgrades import choices, ending, names, steps, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress
+from nanny_ops.control.downgrades.search import planning
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import hold, options
-from nanny_ops.control.patching.failure import downgrade_offer, downgrade_search, failure_history, recent_updates, story
+from nanny_ops.control.patching import options
+from nanny_ops.control.patching.failure import downgrade_offer, failure_history, recent_updates, story
 from nanny_ops.control.settings import Settings
-from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NoScriptForTarget, NotFound, ValidationFailed
 from nanny_ops.protocol.downgrade import SAVED_FOR
-from nanny_ops.protocol.downgrade_run import DowngradeChoice, DowngradePlan, DowngradeRequest
+from nanny_ops.protocol.downgrade_run import DowngradePlan, DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
 from nanny_ops.protocol.probe import STATELESS
 from nanny_ops.protocol.pve.volume import named_storages
 from nanny_ops.protocol.text.clock import EPOCH
-from nanny_ops.protocol.text.plural import counted
 
 _RESTARTS = (
     "Services that use these packages are restarted. Some are not, such as Docker's engine; the result lists them."
@@ -55,8 +53,13 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
         found = prepare(tx, machine, request, settings, now)
     except (Conflict, NoScriptForTarget) as error:
         return replace(listed, refusal=error.message)
-    notes = _effects(machine, found, storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages)
-    return replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings, notes=notes)
+    planned = replace(listed, chosen=found.progress.waiting, warnings=found.spec.warnings)
+    if (search := found.progress.search) is None:
+        served = storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages
+        return replace(planned, notes=_effects(machine, found, served))
+    restarts = planning.restarts([one for one in updates if one.source in planned.chosen])
+    notes = planning.notes(tx, machine, found.spec, search, restarts)
+    return replace(planned, notes=notes, steps=planning.max_tests(search), restarts=restarts, left_out=search.left_out)
 
 
 def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Settings, now: datetime) -> Prepared:
@@ -70,22 +73,24 @@ def prepare(tx: Tx, machine: Machine, request: DowngradeRequest, settings: Setti
         warnings += named.warnings
         sources = {one.source for one in named.updates}
         updates = [one for one in updates if one.source in sources]
-    changed_at = max((one.at for one in recent_updates.record_of(machine.status).downgraded), default=EPOCH)
-    progress = Progress(symptoms=symptoms.keys(tx, machine, request), changed_at=changed_at)
     if request.search:
-        progress = _resumed(tx, machine, request, progress)
-        scope = _scope(tx, machine, updates, progress, now)
-        warnings += _search_warnings(updates, scope)
-        updates = [one for one in updates if one.source in scope.tried]
+        progress = planning.start(tx, machine, request, updates, now)
+        updates = [one for one in updates if one.source in progress.waiting]
+    else:
+        waiting = list(dict.fromkeys(one.source for one in updates))
+        progress = Progress(waiting=waiting, symptoms=symptoms.keys(tx, machine, request))
+    if progress.search is not None:
+        warnings += planning.warnings(machine, progress.search, updates)
     else:
         warnings = [*(text for one in updates if (text := one.reopens())), *warnings]
         warnings += downgrade_images.warnings(machine, updates)
-    progress.waiting = list(dict.fromkeys(one.source for one in updates))
-    terms = options.with_defaults(steps.options_for(tx, machine, request, [*updates, *progress.on_trial]), settings)
+    progress.changed_at = max((one.at for one in recent_updates.record_of(machine.status).downgraded), default=EPOCH)
+    terms = options.with_defaults(steps.options_for(tx, machine, request, updates), settings)
     spec = DowngradeSpec(**vars(request), name=machine.name, place=machine.place, options=terms)
     drafts = steps.Drafts(tx, machine, spec, "", now)
     if updates:
-        warnings += drafts.downgrade(updates).spec.warnings
+        first = drafts.step(updates, []) if request.search and drafts.has_steps else drafts.downgrade(updates)
+        warnings += first.spec.warnings
     if progress.symptoms:
         drafts.check(progress.symptoms)  # refuses an invalid probe before anything is changed
     return Prepared(replace(spec, warnings=warnings), progress)
@@ -98,11 +103,14 @@ def _validate(request: DowngradeRequest) -> None:
     for entry in request.packages:
         if not entry.isprintable() or " " in entry or entry.strip("=") != entry:
             raise ValidationFailed(f"packages: {entry!r} is neither NAME nor NAME=VERSION.", field="packages")
-    if request.search and request.allow_vendor:
-        message = "allow_vendor: a search tries no vendor's release; downgrade that by its name, without a search."
-        raise ValidationFailed(message, field="allow_vendor")
+    if request.ask and not request.search:
+        raise ValidationFailed("ask: only a search asks for test results; set search too.", field="ask")
+    if request.ask and request.probes:
+        raise ValidationFailed("ask: a search has one test; set either ask or probes.", field="ask")
     if any(probe.kind not in STATELESS for probe in request.probes):
-        raise ValidationFailed("probes: use the kinds unit, tcp, http and load, which change nothing.", field="probes")
+        raise ValidationFailed(
+            "probes: use the kinds unit, tcp, http, load and check, which change nothing.", field="probes"
+        )
 
 
 def _require_free(tx: Tx, machine: Machine) -> None:
@@ -114,70 +122,8 @@ def _require_free(tx: Tx, machine: Machine) -> None:
             raise Conflict(f"Another downgrade of {machine.name} has not ended. {advice}", order_id=other.id)
 
 
-def _resumed(tx: Tx, machine: Machine, request: DowngradeRequest, new: Progress) -> Progress:
-    """Return the start of a search, which goes on from the last one if that has left the same symptoms."""
-    last = order_store.find(tx, recent_updates.record_of(machine.status).search_id)
-    if last is None or last.request_as(DowngradeSpec).probes != request.probes:
-        return new
-    old = last.result_as(Progress)
-    if not set(new.symptoms) <= set(old.symptoms):
-        return new
-    new = replace(new, on_trial=[one for one in old.on_trial if one in machine.downgraded])
-    if request.packages:  # a named update is tried again
-        return new
-    newer = {one.source for one in machine.updates if _is_installed_after(tx, one.patch_id, last.updated_at)}
-    cleared, skipped = ([name for name in part if name not in newer] for part in (old.cleared, old.skipped))
-    return replace(new, cleared=cleared, skipped=skipped)
-
-
-def _is_installed_after(tx: Tx, patch_id: str, at: datetime) -> bool:
-    patch = order_store.find(tx, patch_id)
-    return patch is not None and patch.created_at >= at
-
-
-def _scope(
-    tx: Tx, machine: Machine, updates: Sequence[DowngradeChoice], progress: Progress, now: datetime
-) -> downgrade_search.Scope:
-    """Return what a search tries of the updates that no earlier one has tried. Raises Conflict."""
-    listing = f"'{downgrade_offer.command(machine.named)}' lists the updates"
-    if not progress.symptoms:
-        raise Conflict(
-            f"No check sees a clear fault on {machine.name}, so a search could not tell its end. "
-            f"Choose the update yourself; {listing}. "
-            "On the command line and in the API, --probe (probes) gives the search a check that shows the fault.",
-            refusal="no_symptom",
-        )
-    key = (machine.agent.id, machine.target.name)
-    held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
-    untried = [one for one in updates if one.source not in (*progress.cleared, *progress.skipped)]
-    found = downgrade_search.scope(untried, held, now)
-    if not (found.tried or progress.on_trial):
-        rest = f"{downgrade_search.omission(found.left_out)} {listing}".strip()
-        other = f"'nanny-ops investigate {machine.named}' looks for another cause"
-        raise Conflict(f"No update of {machine.name} is left that a search can try. {rest}, and {other}.")
-    return found
-
-
-def _search_warnings(updates: Sequence[DowngradeChoice], scope: downgrade_search.Scope) -> list[str]:
-    """Return no warning for each security fix, since a search reaches few of them, and keeps fewer out."""
-    warnings = []
-    if fixes := [one.source for one in updates if one.source in scope.tried and one.reopens()]:
-        warnings.append(f"If the search gets to {join_names(fixes)}, that try may remove a security fix.")
-    if scope.left_out:
-        warnings.append(downgrade_search.omission(scope.left_out))
-    return warnings
-
-
 def _effects(machine: Machine, found: Prepared, served: list[str]) -> list[str]:
     spec, waiting = found.spec, found.progress.waiting
-    if spec.search:
-        return [
-            f"The search downgrades up to {counted(len(waiting), 'update')}, one at a time, until the symptom ends.",
-            f"Each one that does not help is installed again. {_RESTARTS}",
-            f"If only a log or a crash shows the fault, a try waits up to {course.PATIENCE.seconds // 60} minutes.",
-            "Use the failing function meanwhile.",
-            f"Nothing is rolled back, so all data stays. {ending.HELD}",
-        ]
     if not waiting:
         return ["None of these updates is installed."]
     if spec.options.protect == "none":

@@ -4,8 +4,11 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
+from nanny_ops.control.downgrades.search.ordering import Group
+from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SearchAnswer, SearchQuestion, SearchStep, SymptomState
+from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.text.clock import EPOCH
 
@@ -23,17 +26,52 @@ class DowngradeSpec(DowngradeRequest):
     warnings: list[str] = field(default_factory=list)
 
 
+@dataclass(frozen=True)
+class Ending:
+    """The result of a search that found no faulty update. It is reported after all updates are installed again."""
+
+    outcome: Outcome
+    text: str
+    symptom: SymptomState = "unknown"
+    cleared: list[str] = field(default_factory=list)
+
+
 @dataclass(kw_only=True)
 class SearchProgress:
     """The state of a search."""
 
-    #: The finished tests.
+    #: The updates that take part, their order, and the reason for each update that is left out.
+    candidates: list[RecentUpdate] = field(default_factory=list)
+    groups: list[Group] = field(default_factory=list)
+    left_out: dict[str, str] = field(default_factory=dict)
+    #: Whether the node downgrades and reinstalls in one order, from saved packages. This holds for the whole search.
+    uses_steps: bool = False
+    #: The keys of the failures that were open at the start, and those that the last check showed as ended.
+    reported: list[str] = field(default_factory=list)
+    ended: list[str] = field(default_factory=list)
+    #: The damage of a failed patch. A passed test closes it, so the search opens it again with each change.
+    damage: Damage | None = None
+    #: The finished tests, and the sets of downgraded sources that apt refused.
     steps: list[SearchStep] = field(default_factory=list)
+    refused: list[list[str]] = field(default_factory=list)
+    #: The sources that are downgraded if the current order succeeds, and those that the next test needs downgraded.
+    expected: list[str] = field(default_factory=list)
+    wanted: list[str] = field(default_factory=list)
+    #: Whether a step was lost or interrupted, so that some of ``Progress.on_trial`` may be installed.
+    is_uncertain: bool = False
+    #: When the current test began, whether a check has run since the last change, and why a test was last unclear.
+    testing_since: datetime | None = None
+    is_checked: bool = False
+    why_unclear: str = ""
     #: The open question, or else its answer until that is added to ``steps``.
     question: SearchQuestion | None = None
     answer: SearchAnswer | None = None
     #: The sources that are confirmed as faulty.
     faulty: list[str] = field(default_factory=list)
+    #: Set while the search installs all updates again; with the failed attempts, and the reason for the last one.
+    ending: Ending | None = None
+    failed_restores: int = 0
+    restore_error: str = ""
 
 
 @dataclass(kw_only=True)
@@ -45,26 +83,23 @@ class Progress:
     step: Step = ""
     #: The sentence that says what this step does.
     activity: str = ""
-    #: The sources that are still to be downgraded or tried, the likeliest first.
+    #: The sources to downgrade, or the candidates of a search.
     waiting: list[str] = field(default_factory=list)
     #: The downgraded updates: those that no check has judged yet, and those whose downgrade has ended a symptom.
     on_trial: list[RecentUpdate] = field(default_factory=list)
     guilty: list[RecentUpdate] = field(default_factory=list)
-    #: The sources that a search has installed again, and those that it could not try.
+    #: The sources that a search has shown not to cause the failure.
     cleared: list[str] = field(default_factory=list)
-    skipped: list[str] = field(default_factory=list)
     #: The keys of the symptoms that have not ended, and what the last check has said about them.
     symptoms: list[str] = field(default_factory=list)
     symptom: SymptomState = "unknown"
-    #: When the target has had its last downgrade.
+    #: When a downgrade or a step of a search last changed the target.
     changed_at: datetime = EPOCH
     has_changed: bool = False
     needs_reboot: bool = False
     #: All that its last downgrade has left running with the newer version, and the services that it waits for.
     not_restarted: list[str] = field(default_factory=list)
     waits_for: list[str] = field(default_factory=list)
-    #: Whether the trial has made the target worse.
-    is_worse: bool = False
     is_cancelled: bool = False
     #: None for a named downgrade, and for a search that was started before 0.9.0.
     search: SearchProgress | None = None

@@ -43,7 +43,11 @@ class Node:
     manager: str = "apt"
     #: Fields of each replaced package.
     replaced: Record = field(default_factory=lambda: {"from_distribution": True})
+    #: The sources that each update needs; None stands for an agent that does not report them.
+    needs: dict[str, list[str]] | None = field(default_factory=dict)
     recent: dict[str, RecentUpdate] = field(default_factory=dict)
+    #: The updates that the steps of a search have downgraded, and can install again.
+    restorable: dict[str, RecentUpdate] = field(default_factory=dict)
     records: list[Record] = field(default_factory=list)
 
     def write(self, work: Any) -> Any:
@@ -100,6 +104,8 @@ class Node:
         if record["mode"] == "dry-run":
             pending = [one for source in SOURCES for one in self._changes(source, self.newest)]
             outcome, changes, report = "ok", pending, self._look(record)
+        elif record["downgrade"] and record["downgrade"]["is_search_step"]:
+            outcome, changes, report = self._step(record["downgrade"]["packages"], record["downgrade"]["restore"])
         else:
             outcome, changes, report = self._take_back(record) if record["downgrade"] else self._install(record)
         if record["protect"] != "none":
@@ -131,7 +137,8 @@ class Node:
             elif changes:
                 packages = [ReplacedPackage(**one, **self.replaced) for one in changes]
                 origin = {"patch_id": record["id"], "installed_at": stamp(self.now)}
-                self.recent[source] = RecentUpdate(source=source, packages=packages, **origin)
+                needs = None if self.needs is None else self.needs.get(source, [])
+                self.recent[source] = RecentUpdate(source=source, packages=packages, needs=needs, **origin)
                 self.has[source] = self.newest
                 done += changes
         report = {"left": left, "service_updates": [{"service": "nginx.service", "packages": ["nginx", "libssl3"]}]}
@@ -139,6 +146,16 @@ class Node:
             return "unhealthy", done, report | _broken("nginx")
         running = [] if self.breaks_at_night else ["nginx.service"]
         return "ok", done, report | {"watch": {"result": "healthy"}, "boot_services": running}
+
+    def _step(self, down: list[str], restore: list[str]) -> tuple[str, list[Record], Record]:
+        if self.declined in down or not set(down) <= set(self.recent):
+            return "refused", [], {}
+        done = [one | {"action": "downgrade"} for name in down for one in self._changes(name, 1)]
+        done += [one for name in restore for one in self._changes(name, 2)]
+        self.restorable |= {source: self.recent.pop(source) for source in down}
+        self.recent |= {source: self.restorable.pop(source) for source in restore if source in self.restorable}
+        self.has |= dict.fromkeys(down, 1) | dict.fromkeys(restore, 2)
+        return "ok", done, {"downgraded": [asdict(self.restorable[source]) for source in down]}
 
     def _take_back(self, record: Record) -> tuple[str, list[Record], Record]:
         sources = record["downgrade"]["packages"]

@@ -1,7 +1,7 @@
 """Which updates a request takes back, and on which terms."""
 
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from types import SimpleNamespace
 from typing import Any
 
@@ -76,7 +76,8 @@ def test_one_name_that_cannot_go_back_refuses_the_request(guest: Guest, name: st
     [
         ([], {}),
         *((["app", name], {}) for name in ("a\0", "a b", "a=")),
-        ([], {"search": True, "allow_vendor": True}),
+        (["app"], {"ask": True}),
+        ([], {"search": True, "ask": True, "probes": [PORT]}),
         (["app"], {"probes": [PORT, Probe(kind="command", argv=["true"])]}),
     ],
 )
@@ -124,42 +125,28 @@ def test_a_search_needs_a_symptom_and_tries_no_vendors_release_nor_a_source_with
     guest.holds = ["lib*"]
     assert guest.prepare(search=True).progress.waiting == ["app"]
     assert guest.prepare("tls").progress.waiting == ["tls"]
-    with pytest.raises(Conflict, match="is left that a search can try"):
+    with pytest.raises(Conflict, match="no recent update that a search can test"):
         guest.prepare("tls", search=True)
     guest.symptoms = {}
-    with pytest.raises(Conflict, match="No check sees"):
+    with pytest.raises(Conflict, match="needs a test from you"):
         guest.prepare(search=True)
 
 
-def test_a_search_tries_the_eight_likeliest_updates(guest: Guest) -> None:
+def test_a_search_leaves_out_what_an_update_that_stays_installed_needs(guest: Guest) -> None:
+    chain = [replace(VENDORS, needs=["tls"]), replace(TLS, needs=["libc"]), update("libc=1=2")]
+    guest.change(updates=[APP, *chain, replace(update("zlib=1=2"), blocked_by=["zip"])])
+    assert guest.prepare(search=True).progress.search.left_out == {
+        "db": "may have migrated data",
+        "tls": "needed by db",
+        "libc": "needed by tls",
+        "zlib": "needed by zip",
+    }
+    assert guest.prepare("app", "libc", search=True).progress.search.left_out == {"libc": "needed by tls"}
+
+
+def test_a_search_includes_more_than_eight_updates(guest: Guest) -> None:
     guest.change(updates=[update(f"{name}=1=2") for name in "abcdefghi"])
-    assert guest.prepare(search=True).progress.waiting == list("abcdefgh")
-
-
-@pytest.mark.parametrize(
-    ("last", "names", "patched", "waiting", "goes_on"),
-    [
-        ({}, "", NOW - DAY, "", True),
-        ({}, "", NOW, "tls", True),
-        ({}, "app", NOW - DAY, "app", True),
-        ({"probes": [PORT]}, "", NOW - DAY, "app tls", False),
-        ({"symptoms": ["login"]}, "", NOW - DAY, "app tls", False),
-    ],
-)
-def test_a_search_for_the_same_fault_goes_on_and_repeats_only_newer_or_named_updates(
-    guest: Guest, last: dict[str, Any], names: str, patched: datetime, waiting: str, goes_on: bool
-) -> None:
-    back = update("back=1=2")
-    old = Progress(
-        symptoms=last.get("symptoms", ["cart"]), cleared=["app"], skipped=["tls"], on_trial=[update("vim=1=2"), back]
-    )
-    guest.add_downgrade(old, "failed", probes=last.get("probes", []))
-    guest.orders.add("newer", created_at=patched)
-    guest.change(downgraded=[back, update("vim=1=3")])
-    times = [{"update": back, "at": NOW - days * DAY} for days in (2, 1, 3)]
-    guest.status.body[recent_updates.KEY] = msgspec.to_builtins({"search_id": "downgrade", "downgraded": times})
-    found = guest.prepare(*names.split(), search=True).progress
-    assert (found.waiting, found.on_trial, found.changed_at) == (waiting.split(), [back] if goes_on else [], NOW - DAY)
+    assert guest.prepare(search=True).progress.waiting == list("abcdefghi")
 
 
 @pytest.mark.parametrize("source", ["a", "z"])

@@ -1,6 +1,7 @@
-"""A downgrade and a search, from the route to the guest's story."""
+"""A named downgrade, from the route to the guest's story."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from sqlalchemy import update
@@ -8,7 +9,7 @@ from sqlalchemy import update
 from nanny_ops.control.accounts.store.team_store import DEFAULT
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.db.tables.proxmox import guests
-from nanny_ops.control.downgrades import course, ending
+from nanny_ops.control.downgrades import ending, parent_order
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
@@ -100,7 +101,7 @@ def test_a_successful_search_names_an_earlier_downgrade_that_is_still_in_place(n
     node.monday("nginx")
     node.downgrade("openssl")
     reason = node.downgrade(search=True)["reason"]
-    assert "The symptom has ended. The earlier downgrade of openssl is still in place." in reason
+    assert "The earlier downgrade of openssl is still in place." in reason
     assert "--include-held libssl3,openssl' installs the security fix again." in reason
     assert "earlier downgrade of nginx" not in reason
 
@@ -126,7 +127,7 @@ def test_failures_from_before_a_downgrade_say_nothing_about_it(node: Node, signa
 def test_a_symptom_that_outlasts_a_downgrade_is_told_once_more(node: Node, is_in_result: bool, count: int) -> None:
     node.signal, node.has_clients = "job", is_in_result
     node.monday("openssl")
-    node.now += course.CHECK_INTERVAL
+    node.now += timedelta(minutes=2)
     node.downgrade("nginx")
     node.has_clients = True
     node.check()
@@ -153,57 +154,6 @@ def test_a_guest_that_needs_repair_gets_its_downgrade_and_is_seen_repaired(node:
     assert node.downgrade("nginx")["symptom"] == "ended"
     assert node.records[0]["restart_also"] == ["nginx.service"]
     assert node.story().summary == "It needs no repair since a downgrade."
-
-
-@pytest.mark.safeguard
-@pytest.mark.parametrize("breaks_at_night", [False, True])
-def test_a_search_installs_the_innocent_update_again_and_never_rolls_back(node: Node, breaks_at_night: bool) -> None:
-    node.breaks_at_night = breaks_at_night
-    node.monday("openssl")
-    run = node.downgrade(search=True)
-    assert (run["outcome"], run["cleared"], node.has) == ("ok", ["nginx"], ALL_NEW | {"openssl": 1})
-    assert sorted(holds(node)) == ["libssl3", "openssl"]
-    assert all(one["rollback"] == "never" or one["protect"] == "none" for one in node.records)
-    assert not messages(node, "updates.undone")
-    assert "nginx" not in node.story().cause
-
-
-def test_a_search_without_a_guilty_update_leaves_all_updates_installed(node: Node) -> None:
-    node.monday("disk")
-    node.needed, node.declined = "openssl", "acl"
-    run = node.downgrade(search=True)
-    assert (run["outcome"], run["cleared"], node.has, holds(node)) == ("unhealthy", ["nginx"], ALL_NEW, {})
-    assert "Could not be tried alone: openssl, acl." in run["reason"]
-    assert "No update of web1 is left" in node.plan(search=True)["refusal"]
-    assert "downgrade 100 nginx" not in node.story().next_step
-
-
-def test_a_search_stops_if_an_update_does_not_come_back(node: Node) -> None:
-    node.monday("openssl")
-    node.has_mirror = False
-    run = node.downgrade(search=True)
-    assert (run["outcome"], run["cleared"], node.has) == ("partial", [], ALL_NEW | {"nginx": 1})
-    assert run["reason"].startswith("Downgraded nginx to 1.")
-
-
-def test_a_search_without_clients_ends_undecided_and_the_next_one_goes_on(node: Node) -> None:
-    node.signal, node.has_clients = "job", False
-    node.monday("openssl")
-    run = node.downgrade(search=True)
-    assert run["reason"].startswith("Waiting for a client")
-    node.now += course.PATIENCE
-    node.work()
-    assert node.http.get(f"/api/downgrades/{run['id']}").json()["outcome"] == "unknown"
-    node.has_clients = True
-    assert (node.downgrade(search=True)["outcome"], node.has) == ("ok", ALL_NEW | {"openssl": 1})
-
-
-@pytest.mark.parametrize(("guilty", "outcome"), [("nginx", "ok"), ("", "nothing_to_do")])
-def test_a_search_follows_the_admins_probe_only_if_that_fails(node: Node, guilty: str, outcome: str) -> None:
-    node.signal = ""
-    node.monday(guilty)
-    run = node.downgrade(search=True, probes=[{"kind": "tcp", "port": 80}])
-    assert (run["outcome"], run["changed"]) == (outcome, bool(guilty))
 
 
 @pytest.mark.safeguard
@@ -265,7 +215,7 @@ def test_a_downgrade_says_that_it_waits_for_a_maintenance(node: Node, monkeypatc
     (record,) = node.advance()
     for reason in ("It waits: A node of its cluster is in maintenance.", "Downgrading nginx"):
         node.begin(record)
-        node.now += course.START_INTERVAL
+        node.now += parent_order.START_INTERVAL
         node.advance()
         assert node.http.get(path).json()["reason"].startswith(reason)
         states.clear()
@@ -280,7 +230,7 @@ def test_without_a_likely_update_mail_and_list_offer_only_the_search(node: Node)
     assert text.count("patch downgrade") == text.count(listed["way_back"]) == text.count("--search") == 1
     marked = {one["source"]: one["is_likely"] for one in listed["updates"] if one["is_suspect"]}
     assert marked == {"nginx": False, "openssl": False}
-    assert node.downgrade(search=True)["cleared"] == ["nginx"]
+    assert node.downgrade(search=True)["faulty"] == ["openssl"]
     assert len(messages(node, "regression.found")) == 1
 
 

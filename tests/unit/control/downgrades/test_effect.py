@@ -69,14 +69,17 @@ def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing
     assert sparing.story().summary == "The symptom has ended after a downgrade."
 
 
-@pytest.mark.parametrize(("guilty", "cleared"), [("nginx", []), ("openssl", ["nginx"])])
-def test_a_search_judges_an_update_only_after_the_restart(sparing: Sparing, guilty: str, cleared: list[str]) -> None:
-    sparing.monday(guilty)
+def test_a_search_does_not_clear_an_update_whose_newer_version_kept_running(sparing: Sparing) -> None:
+    sparing.monday("nginx")
     run = sparing.downgrade(search=True)
-    assert (run["outcome"], run["cleared"], sparing.has["nginx"]) == ("unknown", [], 1)
-    sparing.restart()
-    run = sparing.downgrade(search=True)
-    assert (run["symptom"], run["cleared"], sparing.has[guilty]) == ("ended", cleared, 1)
+    assert (run["outcome"], sorted(run["cleared"]), sparing.has["nginx"]) == ("unknown", ["acl", "openssl"], 2)
+    assert "could not test nginx: it does not restart docker.service" in run["reason"]
+    assert "'nanny-ops patch downgrade 100 nginx'" in run["reason"]
+
+
+def test_a_service_that_is_not_restarted_does_not_hinder_the_search_for_another_update(sparing: Sparing) -> None:
+    sparing.monday("openssl")
+    assert sparing.downgrade(search=True)["faulty"] == ["openssl"]
 
 
 def test_failures_before_the_restart_say_nothing_about_the_downgrade(sparing: Sparing) -> None:

@@ -103,7 +103,7 @@ def test_an_expired_update_the_policy_and_an_old_agent_refuse_it(node: Node) -> 
         {},
         {"packages": ["a\0"]},
         {"packages": ["nginx="]},
-        {"search": True, "allow_vendor": True},
+        {"packages": ["nginx"], "ask": True},
         {"search": True, "probes": [{"kind": "command", "argv": ["run-parts", "/etc/cron.daily"]}]},
     ],
 )

@@ -26,7 +26,7 @@ from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
 from nanny_ops.control.fleet.store import inventory_store, proxmox_store
 from nanny_ops.control.notifications import message
-from nanny_ops.control.patching.failure import downgrade_search, failure_history, story
+from nanny_ops.control.patching.failure import failure_history, story
 from nanny_ops.protocol import updater
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState
@@ -146,12 +146,6 @@ def held_suspect(admin: Admin) -> None:
     several(admin)
     typed("hold add libssl* --guest web1 --reason certified")
     assert "The search leaves out openssl (has a hold)." in admin.read(STORY)
-
-
-def many_suspects(admin: Admin) -> None:
-    admin.monkeypatch.setattr(downgrade_search, "MAX_TRIES", 1)
-    several(admin)
-    assert "The search leaves out openssl (needs a further search)." in admin.read(REGRESSION)
 
 
 def excluded(admin: Admin) -> None:
@@ -284,7 +278,6 @@ CASES = [
     (image, "regressed", REGRESSION, "downgrade", IMAGE, "works"),
     (only_vendors, "regressed", REGRESSION, "openssl", "openssl", "works"),
     (held_suspect, "regressed", STORY, "openssl", "openssl", "works"),
-    (many_suspects, "regressed", REGRESSION, "openssl", "openssl", "works"),
     (excluded, "regressed", STORY, "downgrade", "nginx", "works"),
     (excluded, "regressed", STORY, "--accept-loss", "", "works"),
     (twin, "regressed", REGRESSION, "downgrade", "nginx", "works"),
@@ -417,11 +410,10 @@ def test_the_harmful_version_spares_its_correction(admin: Admin, is_installed_ag
     assert ("write nginx=3" in later.output) == is_installed_again
 
 
-@pytest.mark.parametrize("guilty", ["nginx", "openssl"])
-def test_a_search_names_a_security_fix_as_removed_only_if_it_is(admin: Admin, guilty: str) -> None:
-    admin.node.monday(guilty)
-    output = admin.follow(admin.read(REGRESSION), "--search").output
-    assert ("openssl removes a security fix" in output) == (guilty == "openssl")
+def test_a_search_lists_the_security_updates_that_it_removes(admin: Admin) -> None:
+    admin.node.monday("nginx")
+    output = typed("patch downgrade web1 --search --dry-run").output
+    assert "temporarily removes these security updates: openssl." in output
 
 
 def test_a_wrapped_text_keeps_its_commands(admin: Admin) -> None:

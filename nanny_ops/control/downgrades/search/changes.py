@@ -1,0 +1,111 @@
+"""Bring a target into the state that a search needs, and track which updates are downgraded."""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.parent_order import ParentOrder
+from nanny_ops.control.downgrades.progress import SearchProgress
+from nanny_ops.control.downgrades.search import texts
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.failure import downgrade_effect, failure_history, recent_updates
+from nanny_ops.control.patching.package_pattern import bare_name
+from nanny_ops.control.patching.store import patch_store
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.patch_report import restored
+
+#: The outcomes of a step that ran to its end. The failure under test may keep a service from restarting, and it fails
+#: the health check of an older agent; neither is a test result.
+_FINISHED = (*GOOD, Outcome.PARTIAL, Outcome.UNHEALTHY)
+
+
+class Changes:
+    """The package changes of one search. ``Progress.on_trial`` has every update that may be downgraded."""
+
+    def __init__(self, run: ParentOrder, search: SearchProgress, machine: Machine) -> None:
+        self._run, self._progress, self._search, self._machine = run, run.progress, search, machine
+
+    @property
+    def downgraded(self) -> set[str]:
+        """Return the sources that the search has downgraded."""
+        return {one.source for one in self._progress.on_trial}
+
+    def place(self, wanted: Collection[str]) -> None:
+        """Place the order after which exactly these sources are downgraded. Raises as the draft of an order does.
+
+        An older agent needs two orders: this places the reinstallation, and the next call places the downgrade.
+        """
+        search, present = self._search, self.downgraded
+        self._reopen_damage()
+        drafts = self._run.drafts(self._machine)
+        down = [one for source in sorted(set(wanted) - present) for one in self._installed(source)]
+        restore = [one for one in self._progress.on_trial if one.source not in wanted]
+        if search.uses_steps and drafts.has_steps:
+            draft = drafts.step(down, restore)
+        elif restore:
+            draft, down = drafts.reinstall(restore), []
+        else:
+            draft = drafts.downgrade(down)
+        search.wanted = sorted(wanted)
+        search.expected = sorted(present.intersection(wanted) | {one.source for one in down})
+        self._run.place("downgrade" if down else "reinstall", draft, texts.change(search, down, restore))
+
+    def read(self, patch: StoredOrder) -> bool:
+        """Store what a step has changed, and return whether it reached the expected state."""
+        progress, search, before = self._progress, self._search, self.downgraded
+        may_have_changed = patch.started_at is not None and patch_verdict.of(patch).changed is not False
+        is_finished = patch.outcome in _FINISHED
+        if is_finished:
+            self._set_downgraded(self._recorded())
+            search.is_uncertain = False
+        elif may_have_changed:
+            self._set_downgraded(before.union(search.expected))
+            search.is_uncertain = True
+        if may_have_changed or self.downgraded != before:
+            report = restored(patch_store.report_of(self._run.tx, patch.id) or {})
+            progress.has_changed, progress.needs_reboot = True, bool(report.reboot_required)
+            progress.not_restarted = [one.name for one in downgrade_effect.not_restarted(report, progress.on_trial)]
+            progress.changed_at, search.is_checked = patch_downgrade.ended_at(patch, self._run.now), False
+            self._reopen_damage()
+        return is_finished and self.downgraded == set(search.expected)
+
+    def is_disturbed(self) -> bool:
+        """Return whether something other than the search has installed or downgraded a candidate, and note that."""
+        if self._search.is_uncertain or (recorded := self._recorded()) == self.downgraded:
+            return False
+        self._set_downgraded(recorded & self.downgraded)
+        return True
+
+    def _installed(self, source: str) -> list[RecentUpdate]:
+        """Return the update of a source as the node lists it now; an older agent records a reinstallation anew."""
+        planned = [one for one in self._search.candidates if one.source == source]
+        listed = [one for one in self._machine.updates if one.source == source]
+        is_same = set(recent_updates.versions_of(*listed)) == set(recent_updates.versions_of(*planned))
+        return listed if listed and is_same else planned
+
+    def _recorded(self) -> set[str]:
+        """Return the downgraded candidates. A lost step reported nothing, so then the installed versions count too."""
+        candidates = self._search.candidates
+        versions = set(recent_updates.versions_of(*candidates))
+        found = {one.source for one in self._machine.downgraded if versions >= set(recent_updates.versions_of(one))}
+        if self._search.is_uncertain and (installed := recent_updates.inventory(self._run.tx, self._machine.status)):
+            present = {(one.name, one.version) for one in installed.packages}
+            for update in candidates:
+                if any((bare_name(one.name), one.old_version) in present for one in update.packages):
+                    found.add(update.source)
+        return found & {one.source for one in candidates}
+
+    def _set_downgraded(self, sources: Collection[str]) -> None:
+        self._progress.on_trial = [one for one in self._search.candidates if one.source in sources]
+
+    def _reopen_damage(self) -> None:
+        """Record that the target needs repair until the next test shows otherwise, if it did at the start."""
+        tx, place = self._run.tx, self._machine.place
+        status = patch_status_store.find(tx, *place) if self._search.damage else None
+        if status is not None and (own := failure_history.of(status)).damage is None:
+            failure_history.put(tx, status, replace(own, damage=self._search.damage))
+            self._machine = self._machine.refreshed(tx)

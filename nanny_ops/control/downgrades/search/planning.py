@@ -1,0 +1,162 @@
+"""Plan a search: its candidates, their order and its test, and what the admin must know before it starts."""
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.downgrades import ending, symptoms
+from nanny_ops.control.downgrades import images as downgrade_images
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
+from nanny_ops.control.downgrades.search import bisection, failures, ordering, texts, trials
+from nanny_ops.control.patching import hold, image
+from nanny_ops.control.patching.failure import downgrade_offer, downgrade_search, failure_history, regressions
+from nanny_ops.errors import Conflict
+from nanny_ops.protocol.agents.feature import SEARCH_STEPS
+from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
+from nanny_ops.protocol.image_name import is_image
+from nanny_ops.protocol.text.plural import counted, first_of
+
+_NOT_NAMED = "not named"
+_MINUTE = timedelta(minutes=1)
+
+
+def start(
+    tx: Tx, machine: Machine, request: DowngradeRequest, chosen: Sequence[DowngradeChoice], now: datetime
+) -> Progress:
+    """Return the first state of a search among the chosen updates. Raises Conflict."""
+    reported = list(failures.reported(tx, machine))
+    if not (reported or request.probes or request.ask):
+        raise Conflict(
+            f"No failure is reported on {machine.name}, so the search needs a test from you. "
+            "Add --probe (probes) with a check that fails, --run with a command, or --ask (ask) to test by hand.",
+            refusal="no_symptom",
+        )
+    scope = _scope(tx, machine, request, {one.source for one in chosen}, now)
+    candidates = [one for one in machine.updates if one.source in scope.tried]
+    needs: dict[str, set[str]] = {}
+    for update in candidates:
+        needs.setdefault(update.source, set()).update(update.needs or ())
+    search = SearchProgress(
+        candidates=candidates,
+        groups=ordering.groups(_preferred(tx, machine, [one for one in chosen if one.source in needs]), needs),
+        left_out=scope.left_out,
+        uses_steps=SEARCH_STEPS in machine.agent.features,
+        reported=reported,
+        damage=failure_history.of(machine.status).damage if symptoms.DAMAGE in reported else None,
+    )
+    deciding = [] if request.ask else [symptoms.PROBES] if request.probes else reported
+    sources = list(dict.fromkeys(one.source for one in chosen if one.source in needs))
+    return Progress(waiting=sources, symptoms=deciding, search=search)
+
+
+def _scope(
+    tx: Tx, machine: Machine, request: DowngradeRequest, chosen: set[str], now: datetime
+) -> downgrade_search.Scope:
+    """Return the candidates and the chosen updates that are left out. Raises Conflict if no candidate remains."""
+    key = (machine.agent.id, machine.target.name)
+    held = hold.patterns_by_target(tx, machine.agent.team_id, [key], now)[key]
+    excluded = _unsupported(tx, machine) | {
+        one.source: _NOT_NAMED for one in machine.updates if one.source not in chosen
+    }
+    found = downgrade_search.scope(machine.updates, held, now, allow_vendor=request.allow_vendor, excluded=excluded)
+    left_out = {source: why for source, why in found.left_out.items() if source in chosen}
+    if not found.tried:
+        listing = f"{texts.left_out(left_out)} '{downgrade_offer.command(machine.named)}' lists the updates".strip()
+        other = f"'nanny-ops investigate {machine.named}' looks for another cause"
+        raise Conflict(f"{machine.name} has no recent update that a search can test. {listing}, and {other}.")
+    return downgrade_search.Scope(found.tried, left_out)
+
+
+def _unsupported(tx: Tx, machine: Machine) -> dict[str, str]:
+    """Return the updates that cannot take part even with ``allow_vendor``, each with the reason."""
+    found = {}
+    if machine.target.vmid is None:
+        found = {
+            one.source: "may have migrated data; a host has no snapshot"
+            for one in machine.updates
+            if one.is_vendor_release
+        }
+    if images := [one.source for one in machine.updates if is_image(one.source)]:
+        if SEARCH_STEPS not in machine.agent.features:
+            found |= dict.fromkeys(images, "needs an agent of 0.9.0 or later")
+        elif image.obstacle(tx, machine.agent):
+            found |= dict.fromkeys(images, "the node does not allow changes of images")
+    return found
+
+
+def _preferred(tx: Tx, machine: Machine, candidates: Sequence[DowngradeChoice]) -> list[str]:
+    """Return the sources in the preferred order of reinstallation.
+
+    Security updates and common libraries come first, so that they are missing for the shortest time. What a failing
+    service uses comes last, so that the failure returns less often.
+    """
+    failing = [one.symptom for one in regressions.open_at(tx, machine.place)]
+    services = {*failure_history.of(machine.status).units, *(one.service for one in failing)}
+    packages = {used.name for one in failing for used in one.suspects}
+
+    def position(update: DowngradeChoice) -> tuple[bool, bool, bool, int, str]:
+        is_used = update.is_suspect or not services.isdisjoint(update.services) or any(map(update.has, packages))
+        return update.is_likely, is_used, not update.security, -len(update.services), update.source
+
+    return [one.source for one in sorted(candidates, key=position)]
+
+
+def warnings(machine: Machine, search: SearchProgress, candidates: Sequence[DowngradeChoice]) -> list[str]:
+    """Return the risks of a search, and the updates that it leaves out."""
+    found = []
+    if fixes := [one.source for one in candidates if one.security]:
+        found.append(f"The search temporarily removes these security updates: {texts.names(fixes)}.")
+    exploited = [f"{cve} (exploited)" for one in candidates for cve in one.exploited]
+    if cves := [*exploited, *(cve for one in candidates for cve in one.cves if cve not in one.exploited)]:
+        found.append(f"That reopens {first_of(list(dict.fromkeys(cves)), NAMED_CVES)}.")
+    if unrated := [one.source for one in candidates if one.security is None]:
+        found.append(f"These updates may be security updates; their repository does not say: {texts.names(unrated)}.")
+    if vendors := [one.source for one in candidates if one.is_vendor_release and not is_image(one.source)]:
+        found.append(f"{texts.names(vendors)} may have migrated data, which the older version may misread or damage.")
+    found += downgrade_images.warnings(machine, candidates)
+    return [*found, texts.left_out(search.left_out)] if search.left_out else found
+
+
+def max_tests(search: SearchProgress) -> int:
+    """Return the most tests that a search needs for one faulty update."""
+    return bisection.max_tests(len(search.groups))
+
+
+def restarts(candidates: Sequence[DowngradeChoice]) -> list[str]:
+    """Return the services that are known to use the candidates."""
+    return sorted({service for one in candidates for service in one.services})
+
+
+def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress, services: Sequence[str]) -> list[str]:
+    """Return what a search will do."""
+    count = counted(len({one.source for one in search.candidates}), "update")
+    known = f": {texts.names(services)}" if services else ""
+    found = [
+        f"The search downgrades {count}, and then reinstalls half of the remaining updates at a time.",
+        f"It needs at most {max_tests(search)} steps to find one faulty update.",
+        _test(tx, machine, spec),
+        "The failure will return for some minutes during the search.",
+        f"Each step restarts the services that use the changed packages{known}.",
+        "Protected services, such as Docker's engine, are not restarted.",
+        "Nothing is rolled back, so all data is kept.",
+        f"At the end, only the faulty update and the updates that need it stay downgraded. {ending.HELD}",
+        "If the search finds no faulty update, or if you cancel it, all updates are installed again.",
+    ]
+    if any(is_image(one.source) for one in search.candidates):
+        found.append(downgrade_images.RECREATED)
+    if not search.uses_steps:
+        found.append("This agent is older than 0.9.0, so it reinstalls from the repository, which must be reachable.")
+    return found
+
+
+def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
+    if spec.ask:
+        return f"Your answer decides each step. The search waits up to {trials.ANSWER_TIME // _MINUTE} minutes for it."
+    if spec.probes:
+        return "Your probes decide each step: the test passes if all probes pass."
+    return (
+        f"The test is the reported failure: {next(iter(failures.reported(tx, machine).values()), '')} "
+        f"If nanny-ops cannot repeat it, each step waits up to {failures.PATIENCE // _MINUTE} minutes for a client "
+        "or a job. Use the failing function meanwhile, or supply a test with --probe, --run or --ask."
+    )

@@ -1,0 +1,91 @@
+"""Run one test of a search, and store its result. The test is a check on the node, or a question to the admin."""
+
+from datetime import timedelta
+
+from nanny_ops.control.downgrades import symptoms
+from nanny_ops.control.downgrades.machine import Machine
+from nanny_ops.control.downgrades.parent_order import ParentOrder
+from nanny_ops.control.downgrades.progress import SearchProgress
+from nanny_ops.control.downgrades.search import failures, texts
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.protocol.downgrade_run import SearchQuestion, SearchStep, SymptomState, TestResult
+from nanny_ops.protocol.operation import GOOD, Outcome
+from nanny_ops.protocol.text.clock import stamp
+
+#: How long a question waits for its answer.
+ANSWER_TIME = timedelta(minutes=30)
+
+
+class Trials:
+    """The tests of one search."""
+
+    def __init__(self, run: ParentOrder, search: SearchProgress, machine: Machine) -> None:
+        self._run, self._progress, self._search, self._machine = run, run.progress, search, machine
+
+    @property
+    def is_unanswered(self) -> bool:
+        """Return whether the open question has expired."""
+        since = self._search.testing_since
+        return self._search.question is not None and since is not None and self._run.now >= since + ANSWER_TIME
+
+    @property
+    def needs_last_check(self) -> bool:
+        """Return whether the stored state of the target is older than the last change, and a check can update it."""
+        return not self._search.is_checked and bool(self._keys)
+
+    def begin(self) -> None:
+        """Test the present state, or continue that test. Raises as the draft of an order does."""
+        run, search = self._run, self._search
+        search.testing_since = search.testing_since or run.now
+        number, state = len(search.steps) + 1, texts.state(self._progress, search)
+        if not run.spec.ask:
+            self.check(f"Test {number}: {state}.")
+            return
+        expires_at, text = search.testing_since + ANSWER_TIME, texts.question(self._machine.name, state)
+        search.question = SearchQuestion(step=number, text=text, expires_at=stamp(expires_at))
+        run.wait(expires_at, f"Test {number}: {state}. Waiting for your answer.")
+
+    def check(self, activity: str) -> None:
+        """Place a check. Raises as the draft of an order does."""
+        self._run.place("check", self._run.drafts(self._machine).check(self._keys), activity)
+
+    def read_answer(self) -> None:
+        """Store the admin's answer as the result of the test."""
+        if (answer := self._search.answer) is not None:
+            self._search.answer = None
+            self._record(answer.result)
+
+    def read_check(self, check: StoredOrder) -> bool:
+        """Store the result of a check. Return False if the test must wait for a client or a job, and check again."""
+        run, progress, search = self._run, self._progress, self._search
+        found = symptoms.read(run.tx, self._machine, check, self._keys, progress.changed_at)
+        search.is_checked, search.ended = True, [key for key, state in found.items() if state == "ended"]
+        states: dict[str, SymptomState] = {key: found[key] for key in progress.symptoms}
+        if search.testing_since is None:  # the last check is no test, but it must not contradict the tests
+            if "stays" in states.values():
+                self._record("fails")
+            return True
+        problem = symptoms.unread_probe(run.tx, check, progress.symptoms)
+        if check.outcome not in (*GOOD, Outcome.PARTIAL):
+            problem, states = f"the check did not finish. {check.reason}".strip(), dict.fromkeys(states, "unknown")
+        can_wait = not problem and run.now < search.testing_since + failures.PATIENCE
+        is_first = all(one.result == "unclear" for one in search.steps)
+        result, keys = (failures.first_result if is_first else failures.later_result)(states, can_wait=can_wait)
+        if result == "unclear" and can_wait:
+            return False
+        if result == "unclear":
+            search.why_unclear = problem or texts.NO_CLIENT
+        progress.symptoms = keys
+        self._record(result)
+        return True
+
+    @property
+    def _keys(self) -> list[str]:
+        """Return the symptoms to check. With the admin's own test, the reported failure is only observed."""
+        spec = self._run.spec
+        return [*self._progress.symptoms, *(self._search.reported[:1] if spec.ask or spec.probes else ())]
+
+    def _record(self, result: TestResult) -> None:
+        downgraded = sorted({one.source for one in self._progress.on_trial})
+        self._search.steps.append(SearchStep(downgraded=downgraded, result=result))
+        self._search.testing_since = None

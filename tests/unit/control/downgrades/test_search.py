@@ -1,0 +1,262 @@
+"""A search from the route to its result: it leaves only the faulty update downgraded, or else no update."""
+
+from dataclasses import replace
+from typing import Any
+
+import msgspec
+import pytest
+
+from nanny_ops.control.agents.store import agent_store
+from nanny_ops.control.downgrades.progress import Progress
+from nanny_ops.control.downgrades.search import driver, failures, trials
+from nanny_ops.control.orders import lifecycle
+from nanny_ops.control.orders.store import order_store
+from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.protocol.agents.feature import FEATURES, SEARCH_STEPS
+from nanny_ops.protocol.text.clock import stamp
+from tests.support.console_site import Reporter
+from tests.unit.control.downgrades.site import SOURCES, Node, Record
+from tests.unit.control.downgrades.test_course import ALL_NEW, holds, messages
+
+pytestmark = pytest.mark.safeguard
+
+PORT = [{"kind": "tcp", "port": 80}]
+INSTALLED_AGAIN = "All updates that the search downgraded are installed again."
+
+
+def start(node: Node, **fields: Any) -> str:
+    return node.place(search=True, **fields).raise_for_status().json()["id"]
+
+
+def show(node: Node, key: str) -> Record:
+    node.work()
+    return node.http.get(f"/api/downgrades/{key}").json()
+
+
+def run_orders(node: Node, count: int, **result: Any) -> None:
+    """Run the next orders; ``result`` replaces what the node reports."""
+    for _ in range(count):
+        (record,) = node.advance()
+        node.begin(record)
+        done = node.result(record)
+        Reporter(node.http).finish(record["id"], claim="c", **result or done)
+
+
+def answer(node: Node, key: str, step: int, result: str) -> int:
+    return node.http.post(f"/api/downgrades/{key}/answer", json={"step": step, "result": result}).status_code
+
+
+def use_older_agent(node: Node) -> None:
+    node.needs = None
+    node.write(lambda tx: agent_store.change(tx, "a1", features=[one for one in FEATURES if one != SEARCH_STEPS]))
+
+
+def confirmed(node: Node) -> set[str]:
+    place = node.write(lambda tx: order_store.last_of_kind(tx, "team-default", "downgrade", 1))[0].request["place"]
+    known = node.write(lambda tx: failure_history.at(tx, tuple(place))).regressions
+    return {package.source for one in known for package in one.confirmed}
+
+
+@pytest.mark.parametrize(("faulty", "is_older"), [("acl", False), ("nginx", False), ("openssl", True)])
+def test_only_the_faulty_update_stays_downgraded_and_held(node: Node, faulty: str, is_older: bool) -> None:
+    if is_older:
+        use_older_agent(node)
+    node.monday(faulty)
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["symptom"], run["faulty"]) == ("ok", "ended", [faulty]), run["reason"]
+    assert (node.has, sorted(holds(node)), confirmed(node)) == (ALL_NEW | {faulty: 1}, SOURCES[faulty], {faulty})
+    assert sorted(run["cleared"]) == sorted(set(SOURCES) - {faulty})
+    assert f"The search ran {len(run['steps'])} tests." in run["reason"]
+    assert len(run["steps"]) <= 5
+    assert all(one["rollback"] == "never" or one["protect"] == "none" for one in node.records)
+    assert not messages(node, "updates.undone")
+
+
+@pytest.mark.parametrize("faulty", ["openssl", "disk"])
+def test_the_damage_of_a_patch_is_tested_anew_after_each_step(node: Node, faulty: str) -> None:
+    node.breaks_at_night = True
+    node.monday(faulty)
+    run = node.downgrade(search=True)
+    assert run["faulty"] == ([] if faulty == "disk" else [faulty]), run["reason"]
+    assert (node.story().summary == "It needs no repair since a downgrade.") is (faulty != "disk")
+
+
+def test_a_failure_that_no_downgrade_fixes_ends_with_all_updates_installed(node: Node) -> None:
+    node.monday("disk")
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["symptom"], node.has, holds(node)) == ("unhealthy", "stays", ALL_NEW, {})
+    assert (sorted(run["cleared"]), len(run["steps"])) == (sorted(SOURCES), 2)
+    assert run["reason"].startswith("Downgrading these updates does not fix the failure: ")
+    assert INSTALLED_AGAIN in run["reason"]
+
+
+def test_an_update_that_needs_the_faulty_update_is_downgraded_but_not_confirmed(node: Node) -> None:
+    node.needs = {"nginx": ["openssl"]}
+    node.monday("openssl")
+    run = node.downgrade(search=True)
+    assert (run["faulty"], confirmed(node), run["cleared"]) == (["openssl"], {"openssl"}, ["acl"])
+    assert "Downgraded only because of dependencies: nginx." in run["reason"]
+
+
+def test_a_failure_that_ends_by_itself_confirms_no_update(node: Node) -> None:
+    node.monday("disk")
+    key = start(node)
+    run_orders(node, 1)
+    node.guilty = ""
+    run = show(node, key)
+    assert (run["outcome"], node.has, holds(node), confirmed(node)) == ("unknown", ALL_NEW, {}, set())
+
+
+@pytest.mark.parametrize("other_is_newer", [False, True])
+def test_an_unrelated_open_failure_does_not_hide_the_faulty_update(
+    node: Node, monkeypatch: pytest.MonkeyPatch, other_is_newer: bool
+) -> None:
+    look = node._look
+
+    def with_other(record: Record) -> Record:
+        report = look(record)
+        other = {"key": "mail", "signal": "service", "subject": "mail", "state": "fails", "last_at": stamp(node.now)}
+        if "regression_check" in report:
+            report["regression_check"]["regressions"].append(other)
+        return report
+
+    if other_is_newer:
+        node.monday("acl")
+    monkeypatch.setattr(node, "_look", with_other)
+    if not other_is_newer:
+        node.monday()
+    node.guilty = "acl"
+    node.check()
+    run = node.downgrade(search=True)
+    assert run["faulty"] == ["acl"], run["reason"]
+
+
+@pytest.mark.parametrize(("faulty", "outcome"), [("acl", "ok"), ("", "nothing_to_do")])
+def test_the_admins_probe_decides_without_a_reported_failure(node: Node, faulty: str, outcome: str) -> None:
+    node.signal = ""
+    node.monday(faulty)
+    run = node.downgrade(search=True, probes=PORT)
+    assert (run["outcome"], run["changed"], confirmed(node)) == (outcome, bool(faulty), {faulty} - {""})
+
+
+def test_the_admins_answers_decide_and_a_repeated_answer_is_harmless(node: Node) -> None:
+    node.monday()
+    key = start(node, ask=True)
+    assert answer(node, key, 1, "fails") == 409
+    while question := (run := show(node, key))["question"]:
+        step, result = question["step"], "fails" if node.has["acl"] == 2 else "works"
+        sent = [(step + 1, result), (step, result), (step, result), (step, "unclear")]
+        assert [answer(node, key, *one) for one in sent] == [409, 200, 200, 409]
+    assert (run["faulty"], node.has) == (["acl"], ALL_NEW | {"acl": 1})
+    assert answer(node, key, 1, "fails") == 200
+
+
+@pytest.mark.parametrize(("end", "outcome"), [("silence", "unknown"), ("deadline", "unknown"), ("cancel", "cancelled")])
+def test_a_search_that_ends_at_a_question_installs_all_updates_again(
+    node: Node, monkeypatch: pytest.MonkeyPatch, end: str, outcome: str
+) -> None:
+    node.monday()
+    key = start(node, ask=True)
+    node.work()
+    answer(node, key, 1, "fails")
+    assert (show(node, key)["question"]["step"], set(node.has.values())) == (2, {1})
+    if end == "cancel":
+        node.http.post(f"/api/orders/{key}/cancel").raise_for_status()
+    elif end == "deadline":
+        monkeypatch.setattr(driver, "DEADLINE", trials.ANSWER_TIME)
+        answer(node, key, 2, "works")
+    node.now += trials.ANSWER_TIME
+    run = show(node, key)
+    assert (run["outcome"], run["question"], run["downgraded"], node.has) == (outcome, None, [], ALL_NEW)
+    assert INSTALLED_AGAIN in run["reason"]
+
+
+@pytest.mark.parametrize(("orders", "has_begun"), [(1, False), (1, True), (2, True), (3, False), (3, True)])
+def test_a_search_that_is_cancelled_twice_installs_all_updates_again(node: Node, orders: int, has_begun: bool) -> None:
+    node.monday("acl")
+    key = start(node)
+    run_orders(node, orders)
+    (record,) = node.advance()
+    if has_begun:
+        node.begin(record)
+    for _ in range(2):
+        node.http.post(f"/api/orders/{key}/cancel").raise_for_status()
+        node.advance()
+    assert (show(node, key)["status"], node.has, holds(node)) == ("cancelled", ALL_NEW, {})
+
+
+def test_a_step_whose_result_is_lost_is_undone(node: Node) -> None:
+    node.monday("acl")
+    key = start(node)
+    run_orders(node, 1)
+    run_orders(node, 1, success=False, outcome="unknown")
+    assert set(node.has.values()) == {1}
+    run = show(node, key)
+    assert (run["outcome"], run["changed"], node.has) == ("unknown", True, ALL_NEW)
+
+
+def test_a_refused_step_ends_the_search_with_the_reason_of_the_node(node: Node) -> None:
+    node.monday("nginx")
+    node.declined = "acl"
+    run = node.downgrade(search=True)
+    assert (run["outcome"], run["changed"], node.has) == ("refused", False, ALL_NEW)
+
+
+def test_updates_that_cannot_be_installed_again_are_listed_with_the_command(node: Node) -> None:
+    use_older_agent(node)
+    node.monday("disk")
+    node.has_mirror = False
+    run = node.downgrade(search=True)
+    assert (run["outcome"], len(run["downgraded"])) == ("partial", 3)
+    assert "These updates are still downgraded: acl, nginx, openssl." in run["reason"]
+    assert "--include-held acl,nginx,libssl3,openssl'" in run["reason"]
+
+
+def test_a_test_without_clients_is_repeated_once_and_then_all_updates_are_installed_again(node: Node) -> None:
+    node.signal = "job"
+    node.monday("openssl")
+    key = start(node)
+    run_orders(node, 1)
+    node.has_clients = False
+    for _ in range(2):
+        assert show(node, key)["reason"].startswith("Waiting for a client")
+        node.now += failures.PATIENCE
+    run = show(node, key)
+    assert [one["result"] for one in run["steps"]] == ["fails", "unclear", "unclear"]
+    assert (run["outcome"], node.has) == ("unknown", ALL_NEW)
+
+
+def test_a_candidate_that_somebody_else_installs_invalidates_the_test(node: Node) -> None:
+    node.monday("acl")
+    key = start(node, probes=PORT)
+    run_orders(node, 2)
+    node.has["acl"] = 2
+    run = show(node, key)
+    assert (run["outcome"], run["cleared"], node.has) == ("unknown", [], ALL_NEW)
+
+
+def test_a_search_that_an_earlier_release_left_open_installs_its_update_again(node: Node) -> None:
+    node.monday("openssl")
+    patch, _ = node.downgrade("nginx")["orders"]
+    key = start(node)
+    stored = msgspec.to_builtins(Progress(orders=[patch], step="downgrade", waiting=["nginx", "acl"]))
+    del stored["search"]
+    stored |= {"skipped": [], "is_worse": False}
+    node.write(lambda tx: lifecycle.change(tx, order_store.find(tx, key), result=stored))
+    run = show(node, key)
+    assert (run["outcome"], node.has) == ("unknown", ALL_NEW)
+    assert run["reason"].startswith("The control plane was upgraded during the search.")
+
+
+def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
+    node.needs = {"nginx": ["acl"]}
+    node.monday("openssl")
+    update = node.recent["nginx"]
+    node.recent["nginx"] = replace(update, packages=[replace(one, from_distribution=False) for one in update.packages])
+    node.check()
+    plan, wider = node.plan(search=True), node.plan(search=True, allow_vendor=True)
+    assert plan["left_out"] == {"nginx": "may have migrated data", "acl": "needed by nginx"}
+    assert (plan["chosen"], plan["steps"], plan["restarts"]) == (["openssl"], 3, ["nginx.service"])
+    assert "The search temporarily removes these security updates: openssl." in plan["warnings"]
+    assert (sorted(wider["chosen"]), wider["steps"], wider["left_out"]) == (sorted(SOURCES), 5, {})
+    assert "nginx (may have migrated data), acl (needed by nginx)" in node.downgrade(search=True)["reason"]
