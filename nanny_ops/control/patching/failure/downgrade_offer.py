@@ -30,7 +30,7 @@ from nanny_ops.protocol.text.clock import EPOCH, parse_reported
 
 VENDOR_RISK = "With --allow-vendor the older version may damage that data, so it needs a new snapshot or backup."
 FOREIGN = "installed outside nanny-ops"
-ALL_TRIED = "A search has shown that downgrading the recent updates does not end the failure."
+TRIED = "The last search found no faulty update."
 
 
 @dataclass(frozen=True)
@@ -91,6 +91,8 @@ def for_regression(tx: Tx, place: Place, named: str, known: KnownRegression) -> 
     found = of(tx, place, named, [one.name for one in cause], known.since, own, others)
     if not found.obstacle:
         return found
+    if cause:
+        return Offer(f"{found.obstacle} Install the older version by hand, or go back to a snapshot or backup.")
     return Offer(f"{found.obstacle} To look for the cause, run 'nanny-ops investigate {named}'.")
 
 
@@ -132,26 +134,25 @@ def of(
     """
     status = patch_status_store.find(tx, *place)
     if status is None or not _is_allowed(tx, status):
-        return Offer(obstacle="The policy or the agent of its node allows no downgrade, so no search is possible.")
+        return Offer(obstacle="The policy or the agent of its node allows no downgrade and no search.")
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     recent = [one for one in recent_updates.of(tx, status) if is_plain_name(one.source)]
     left_out = {name: why for name, why in (others or {}).items() if is_plain_name(name.removeprefix(updater.PREFIX))}
     if any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
         left_out |= {one.source: "the node's policy forbids that" for one in recent if is_image(one.source)}
-    tried = {source for source, at in recent_updates.record_of(status).tried.items() if at > since}
-    updates = [
-        one for one in recent if one.source not in tried and not (is_image(one.source) and one.source in left_out)
-    ]
+        recent = [one for one in recent if not is_image(one.source)]
+    record = recent_updates.record_of(status)
+    updates = [one for one in recent if record.tried.get(one.source, EPOCH) <= since]
     seen_at, key = status.tried_at or EPOCH, target_key.parse(status.target)
     target = _Target(named=named, is_host=key.is_host, is_excluded=has_exclusion(tx, status), seen_at=seen_at)
     if causes := downgrade.named(updates, likely):
         found = _of_suspect(causes[0], target)
-    elif likely and not downgrade.named(recent, likely) and is_image(likely[0]):
-        found = Offer(obstacle="The previous image is not saved, so it cannot be downgraded.")
-    elif updates:
-        found = _search(target, updates, _holds(tx, status, updates, seen_at), own, left_out)
+    elif likely and not downgrade.named([*recent, *(one.update for one in record.downgraded)], likely):
+        found = Offer(obstacle="nanny-ops cannot downgrade that update.")
     else:
-        found = Offer(obstacle=ALL_TRIED if tried else _no_search(left_out))
+        found = _search(target, updates, _holds(tx, status, updates, seen_at), own, left_out)
+        if len(updates) < len(recent):
+            found = Offer(obstacle=TRIED) if found.obstacle else _joined(Offer(TRIED), found)
     if target.is_excluded and found.command:
         return _joined(found, Offer("--ignore-exclusion changes the guest although an admin has excluded it."))
     return found
@@ -163,13 +164,13 @@ def _search(
     """Return the search. It includes vendors' releases if the failing program is one, or if nothing else is left."""
     scope = downgrade_search.scope(updates, holds, target.seen_at)
     # A host has no snapshot that would undo the damage to migrated data.
-    vendors = (
-        [] if target.is_host else [name for name in scope.left_out if _needs_only_consent(name, updates, holds, target)]
-    )
-    is_own = any(one.source in vendors for one in downgrade.named(updates, own))
-    with_vendors = is_own or (bool(vendors) and not scope.tried)
-    left_out = others | {name: why for name, why in scope.left_out.items() if not (with_vendors and name in vendors)}
-    if not (scope.tried or with_vendors):
+    wider = downgrade_search.scope(updates, holds, target.seen_at, allow_vendor=not target.is_host)
+    vendors = [source for source in wider.tried if scope.left_out.get(source) == downgrade_search.VENDOR]
+    own_sources = {one.source for one in downgrade.named(updates, own)}
+    with_vendors = bool(vendors) and not (scope.tried and own_sources.isdisjoint(vendors))
+    scope = wider if with_vendors else scope
+    left_out = others | scope.left_out
+    if not scope.tried:
         return Offer(obstacle=_no_search(left_out))
     line = target.command("--search", *(["--allow-vendor"] if with_vendors else []))
     search = Offer(f"To test whether an update causes the failure, run '{line}'.", line)
@@ -177,11 +178,6 @@ def _search(
     return _joined(
         search, Offer(risk if with_vendors else "It keeps all data."), Offer(downgrade_search.omission(left_out))
     )
-
-
-def _needs_only_consent(source: str, updates: Sequence[RecentUpdate], holds: Sequence[str], target: _Target) -> bool:
-    is_held = any(downgrade_search.is_held(one, holds) for one in updates if one.source == source)
-    return not is_held and downgrade.refusal(source, updates, target.seen_at, allow_vendor=True) is None
 
 
 def _no_search(left_out: dict[str, str]) -> str:

@@ -30,7 +30,7 @@ class Node:
     newest: int = 2
     #: The source whose version 2 causes the symptom; any other word stands for a fault that no update has caused.
     guilty: str = ""
-    #: The tie of nginx to the symptom.
+    #: The tie of nginx to the symptom; with ``named``, the log has direct evidence against nginx.
     why: str = "named"
     signal: str = "page"
     has_clients: bool = True
@@ -183,6 +183,7 @@ class Node:
             "signal": self.signal,
             "subject": "/cart",
             "text": "/cart fails.",
+            "quote": "/usr/sbin/nginx: undefined symbol: cart_total" if self.why == "named" else "",
             "is_defect": False,
             "suspects": suspects,
         }
