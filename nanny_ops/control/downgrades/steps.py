@@ -75,14 +75,15 @@ class Drafts:
         """Return one step of a search, which downgrades some updates and installs downgraded updates again.
 
         The node takes one snapshot or backup for the whole search. A step that only restores updates needs none, and
-        no permission to downgrade, so that a search can always end with all updates installed.
+        neither the node's rules for downgrades nor an exclusion stop it: a search must be able to end.
         """
         options = replace(self.spec.options, rollback="never", probes=[], bake_seconds=0)
+        request = self._request("apply", options)
         if downgrade:
             self._require_downgrades(downgrade)
         else:
-            options = replace(options, protect="none")
-        order = self._draft(self._request("apply", options))
+            request = replace(request, protect="none", ignore_exclusion=True)
+        order = self._draft(request)
         wanted = Downgrade(
             packages=list(dict.fromkeys(one.source for one in downgrade)),
             restore=list(dict.fromkeys(one.source for one in restore)),

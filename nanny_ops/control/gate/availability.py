@@ -30,6 +30,7 @@ from nanny_ops.control.gate.store import UnsettledTarget
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.pve.volume import named_storages
@@ -178,6 +179,9 @@ class Availability:
         yield from self.maintenance_objections(machine)
         affected = self._affected(machine, step)
         yield from self._busy_objections(machine, affected)
+        for other in affected:
+            if other.place in self._searched:
+                yield Objection(Rule.SEARCH_RUNNING, f"A search for a faulty update is running on {other.name}.")
         if reason := self.interruption(machine):
             yield Objection(Rule.INTERRUPTED, reason)
         if step == "reboot":
@@ -374,6 +378,10 @@ class Availability:
             if is_counted and target.state != "failed":
                 placed[target.place] = target.step
         return {**placed, **gate_store.targets_in_change(self.tx, self.team_id, self._now)}
+
+    @cached_property
+    def _searched(self) -> set[Place]:
+        return searches.running(self.tx, self.team_id)
 
     @cached_property
     def _broken(self) -> set[Place]:

@@ -56,7 +56,7 @@ class GatedPatchKind(PatchKind):
         machine = gate.fleet.target_of(order)
         if machine is None:  # no inventory has it, so it has neither tags nor an address
             return order, ""
-        if obstacle := gate.obstacle(machine, "patch"):
+        if obstacle := gate.obstacle(machine, "patch", is_of_search=patch_downgrade.is_step(order)):
             return order, obstacle.reason
         if reason := gate.refusal(machine, order.created_at):
             outcome = Outcome.EARLIER_FAILURE.value

@@ -10,7 +10,7 @@ from nanny_ops.control.fleet.selection import Candidate
 from nanny_ops.control.gate import earlier_failures, schedule_limits
 from nanny_ops.control.gate import store as gate_store
 from nanny_ops.control.gate.availability import Availability
-from nanny_ops.control.gate.rules import Answer, Objection, Obstacle, Way
+from nanny_ops.control.gate.rules import Answer, Objection, Obstacle, Rule, Way
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import condition, failure_history
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
@@ -43,9 +43,11 @@ class PatchGate:
         """Return the gate for orders without a parent."""
         return cls(Availability(tx, team_id, service_tags(tx, team_id), now, counting="unchecked"), "order")
 
-    def obstacle(self, machine: Candidate, step: str) -> Obstacle | None:
+    def obstacle(self, machine: Candidate, step: str, *, is_of_search: bool = False) -> Obstacle | None:
         """Return why the present state of the fleet keeps a target's patch or reboot from beginning."""
         for objection in self.fleet.objections(machine, step):
+            if is_of_search and objection.rule is Rule.SEARCH_RUNNING:  # a target has one search at a time
+                continue
             if (answer := objection.answer(self._way)) in _STOPS:
                 return Obstacle(answer, objection.reason)
         return None

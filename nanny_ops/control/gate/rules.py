@@ -14,6 +14,8 @@ class Rule(Enum):
 
     #: Another order changes the target; before the reboot of a node, also one of its guests.
     TARGET_BUSY = auto()
+    #: A search for a faulty update runs on the target; other changes between its steps would spoil its tests.
+    SEARCH_RUNNING = auto()
     #: Its node reboots; for a node, another node of its cluster is patched or rebooted.
     NODE_BUSY = auto()
     PARTNER_BUSY = auto()
@@ -75,6 +77,7 @@ GO, WARN, WAIT, WAIT_BRIEFLY, LEAVE_OUT = Answer.GO, Answer.WARN, Answer.WAIT, A
 
 #: An order waits only for work that is under way, which in turn waits for no such order; so nothing can deadlock.
 TABLE: dict[Rule, Row] = {
+    Rule.SEARCH_RUNNING: Row(WAIT, WAIT, WAIT),
     Rule.NODE_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.PARTNER_BUSY: Row(WAIT, WAIT, WAIT),
     Rule.SHARED_SERVER: Row(WAIT, WAIT, WAIT),

@@ -1,13 +1,13 @@
 """Where a patch order that downgrades packages differs from other patches."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.protocol.agents.feature import DOWNGRADE
+from nanny_ops.protocol.agents.feature import DOWNGRADE, SEARCH_STEPS
 from nanny_ops.protocol.agents.policy import refuses_downgrade
 from nanny_ops.protocol.downgrade import Downgrade
 from nanny_ops.protocol.text.clock import parse_reported
@@ -31,6 +31,18 @@ def is_downgrade(order: StoredOrder) -> bool:
     return order.kind == "patch" and order.request_as(_Spec).downgrade is not None
 
 
+def is_search_step(order: StoredOrder) -> bool:
+    """Return whether an order is a patch that downgrades and restores updates for one test of a search."""
+    wanted = order.request_as(_Spec).downgrade if order.kind == "patch" else None
+    return wanted is not None and wanted.is_search_step
+
+
+def for_agent(order: StoredOrder) -> Downgrade | None:
+    """Return the downgrade of a patch as its agent gets it: a step names its search."""
+    wanted = order.request_as(_Spec).downgrade
+    return replace(wanted, search_id=order.parent_id or "") if wanted and wanted.is_search_step else wanted
+
+
 def is_step(order: StoredOrder) -> bool:
     """Return whether an order was placed for an admin's downgrade or search."""
     return (order.parent_id or "").startswith(f"{PARENT_KIND}-")
@@ -49,6 +61,13 @@ def refusal_by(agent: Agent) -> str:
         f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) saves no packages, and cannot "
         "downgrade. Update it for the next patch. For now, install the older version by hand, or go back to a snapshot."
     )
+
+
+def refusal_of_step(agent: Agent) -> str:
+    """Return why an agent gets no step of a search; an earlier version would ignore the updates to restore."""
+    if SEARCH_STEPS in agent.features:
+        return ""
+    return f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) cannot run this search. Update it."
 
 
 def is_allowed(tx: Tx, agent: Agent, target: str) -> bool:

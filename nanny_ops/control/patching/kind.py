@@ -51,7 +51,14 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import left_broken, next_steps, patch_story, pinned_fixes, withholding
+from nanny_ops.control.patching.failure import (
+    left_broken,
+    next_steps,
+    patch_story,
+    pinned_fixes,
+    search_step,
+    withholding,
+)
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
@@ -174,7 +181,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             clone_only=spec.clone_only,
             limit=spec.limit,
             release_upgrade=spec.release_upgrade,
-            downgrade=spec.downgrade,
+            downgrade=patch_downgrade.for_agent(order),
             images=spec.images,
             updaters=spec.updaters,
             **spec.for_agent(),
@@ -233,7 +240,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         verified = order_store.find(tx, spec.verifies) if spec.verifies and order.parent_id else None
         if verified and not carried_baseline.can_check(tx, verified, agent):  # its parent has a simpler check
             raise Conflict(f"The agent on {agent.hostname} cannot compare the guest with its state before the patch.")
-        if spec.downgrade:
+        if spec.downgrade and spec.downgrade.packages:
             policies.require_downgrades(tx, agent, order.vmid, now)
         if spec.release_upgrade:
             policies.require_allowed(tx, agent, RELEASE_UPGRADE, order.vmid, now, mode="apply")
@@ -316,6 +323,8 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
             query_service.ask(tx, [order.agent_id], "proxmox", now)
         if spec.regression_check is not None and order.result is None:
             observation_progress.after_failed_check(tx, order)
+        if patch_downgrade.is_search_step(order) and order.started_at and order.result is None:
+            search_step.remember(tx, order, None, now)
 
     def end_detail(self, order: StoredOrder) -> dict[str, Any]:
         """Add the level of its verdict, and mark a patch that ran without its protection or has lost a service."""
@@ -443,6 +452,8 @@ def _refusal_by(agent: Agent, order: StoredOrder) -> str:
     """Return why an agent would take a release upgrade or a downgrade for a plain patch."""
     if patch_upgrade.is_upgrade(order):
         return patch_upgrade.refusal_by(agent, waits=patch_upgrade.may_wait(order))
+    if patch_downgrade.is_search_step(order):
+        return patch_downgrade.refusal_of_step(agent)
     return patch_downgrade.refusal_by(agent) if patch_downgrade.is_downgrade(order) else ""
 
 

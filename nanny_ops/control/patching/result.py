@@ -29,7 +29,14 @@ from nanny_ops.control.patching import (
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import release_upgrade as patch_upgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import failure_history, pinning, recent_updates, undone_patch, withholding
+from nanny_ops.control.patching.failure import (
+    failure_history,
+    pinning,
+    recent_updates,
+    search_step,
+    undone_patch,
+    withholding,
+)
 from nanny_ops.control.patching.observation import progress as observation_progress
 from nanny_ops.control.patching.package_pattern import first_match
 from nanny_ops.control.patching.spec import PatchSpec
@@ -233,6 +240,9 @@ def _remember(
         recent_updates.remember_restarts(tx, ended)
         observation_progress.after_result(tx, ended, report, now)
         return
+    if patch_downgrade.is_search_step(ended):
+        _remember_step(tx, ended, changes, report, now)
+        return
     if not is_void:
         package.remember(tx, ended, changes, now, report, status_update.inventory_of(tx, ended, report))
     undone_patch.after_downgrade(tx, ended, report, now)
@@ -249,6 +259,18 @@ def _remember(
     pinning.remember(tx, place, ended.request_as(PatchSpec), report)
     undone_patch.after_result(tx, ended, now)
     observation_progress.after_result(tx, ended, report, now)
+
+
+def _remember_step(
+    tx: Tx, step: StoredOrder, changes: list[PackageChange] | None, report: PatchReport | None, now: datetime
+) -> None:
+    """Store the versions and pins after a step of a search, which adds nothing to failures or observation periods."""
+    package.remember(tx, step, changes, now, report, status_update.inventory_of(tx, step, report))
+    snapshot_update.remember(tx, step, report, now)
+    status_update.remember(tx, step, report, now, is_complete=False)
+    recent_updates.remember_restarts(tx, step)
+    search_step.remember(tx, step, report, now)
+    pinning.remember(tx, status_update.place(tx, step), step.request_as(PatchSpec), report)
 
 
 def _left_open(tx: Tx, order: StoredOrder) -> str:

@@ -9,6 +9,7 @@ from nanny_ops.control.fleet import snapshot
 from nanny_ops.control.fleet.store import snapshot_store
 from nanny_ops.control.fleet.store.snapshot_store import EXISTING_STATES, Snapshot
 from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import snapshot_retention, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.protocol.logic import step_end
@@ -63,6 +64,8 @@ def _keep(
     kind = "backup" if protection.kind == "backup" else "snapshot"
     name, vmid = plain(protection.name)[:512], order.vmid or 0
     known = snapshot_store.named(tx, scope, vmid, kind, name)
+    if known is not None and known.operation_id not in (None, order.id) and patch_downgrade.is_search_step(order):
+        return  # an earlier step of its search has created it
     state = "kept" if protection.kind != "none" else "made"
     state = "removed" if not protection.kept else "rolled_back" if rolled_back else state
     made_at = parse_reported(protection.made_at) or (known.made_at if known else None)

@@ -21,6 +21,7 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import held_versions, pinning, unheld_pins
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.store import observation_store, pin_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NannyError
@@ -154,8 +155,10 @@ def after_exclusion(tx: Tx, guest: Guest, now: datetime) -> str:
 
 
 def _with_ended_pins(tx: Tx, team_id: str, now: datetime) -> list[Candidate]:
-    found = []
-    for target in unheld_pins.targets_with_pins(tx, team_id):
+    found, targets = [], unheld_pins.targets_with_pins(tx, team_id)
+    # Each step of a search writes the pins itself, and a removal would only delay the next step.
+    searched = searches.running(tx, team_id) if targets else set()
+    for target in (one for one in targets if one.place not in searched):
         is_searching = left_alone.exclusion_of(target.guest, now) is None
         lasting = pinning.lasting(tx, team_id, target.place, now, with_search=is_searching)
         if pinning.at(tx, target.place).outlast(lasting):

@@ -211,6 +211,9 @@ def _steps(operation: PatchOperation) -> list[str]:
 def _what(operation: PatchOperation) -> str:
     if operation.release_upgrade is not None:
         return f"upgrade to Debian {operation.release_upgrade.to}"
+    if operation.downgrade is not None and operation.downgrade.is_search_step:
+        parts = {"downgrade": operation.downgrade.packages, "reinstall": operation.downgrade.restore}
+        return "step of a search: " + "; ".join(f"{verb} {', '.join(names)}" for verb, names in parts.items() if names)
     if operation.downgrade is not None:
         return f"downgrade of {', '.join(operation.downgrade.packages)}"
     return "apply" if operation.mode == "apply" else "dry run, changes nothing"

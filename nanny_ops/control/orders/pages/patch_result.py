@@ -84,9 +84,10 @@ def _as_success(result: PatchResult, patch: PatchOperation, target: Target | Non
     if target and target.orders.reboot:
         lines.append("It was rebooted.")
     facts = [Fact("Afterwards", lines)] if lines else []
-    return replace(
-        result, tone=tone, title="The older versions are installed." if patch.downgrade else INSTALLED, facts=facts
-    )
+    title = "The older versions are installed." if patch.downgrade else INSTALLED
+    if patch.downgrade and patch.downgrade.restore:
+        title = "The versions for this step of the search are installed."
+    return replace(result, tone=tone, title=title, facts=facts)
 
 
 def _snapshot_id(tx: Tx, person: Person, order: StoredOrder, verdict: TargetVerdict | None, now: datetime) -> str:

@@ -90,15 +90,30 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     if (status := patch_status_store.find(tx, *status_update.place(tx, order))) is None:
         return
     record = record_of(status)
+    _put(tx, status, _with_report(status, order, report, _still_downgraded(tx, status, record), now))
+
+
+def remember_step(
+    tx: Tx, step: StoredOrder, report: PatchReport, restored_updates: Collection[RecentUpdate], now: datetime
+) -> None:
+    """Store what a step of a search has downgraded and restored; the node knows that better than the inventory."""
+    if (status := patch_status_store.find(tx, *status_update.place(tx, step))) is not None:
+        earlier = [one for one in record_of(status).downgraded if one.update not in restored_updates]
+        _put(tx, status, _with_report(status, step, report, earlier, now))
+
+
+def _with_report(
+    status: Upkeep, order: StoredOrder, report: PatchReport, earlier: Collection[Downgraded], now: datetime
+) -> DowngradeRecord:
+    record = record_of(status)
     if report.recent_updates:
         patch_id = order.id if order.spec.mode == "apply" else record.patch_id
         record = replace(record, listed_by=order.id, patch_id=patch_id)
     elif report.recent_updates is not None:
         record = replace(record, listed_by="", patch_id="", tried={})
-    at = patch_downgrade.ended_at(order, now)
     again = {one.source for one in report.downgraded}
-    earlier = [one for one in _still_downgraded(tx, status, record) if one.update.source not in again]
-    _put(tx, status, replace(record, downgraded=[*earlier, *downgrade_effect.of_report(status, report, at)]))
+    new = downgrade_effect.of_report(status, report, patch_downgrade.ended_at(order, now))
+    return replace(record, downgraded=[*(one for one in earlier if one.update.source not in again), *new])
 
 
 def remember_restarts(tx: Tx, order: StoredOrder) -> None:

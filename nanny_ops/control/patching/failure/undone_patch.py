@@ -146,6 +146,15 @@ def after_downgrade(tx: Tx, order: StoredOrder, report: PatchReport | None, now:
     failure_history.record_undone(tx, order, versions, now)
 
 
+def after_restore(tx: Tx, step: StoredOrder, versions: Collection[Version]) -> None:
+    """Notice again if an admin undoes these versions, which a search has downgraded and installed again."""
+    if not versions:
+        return
+    installed = set(versions) - _pending(tx, step)
+    patches = _stored(_status(tx, step))
+    _store(tx, step, [replace(one, ignored=sorted(set(one.ignored) - installed)) for one in patches])
+
+
 def _unnoticed(tx: Tx, status: Upkeep | None, patch: RecentPatch) -> list[PackageChange]:
     """Return the changes of a patch whose loss would be news.
 
@@ -209,8 +218,12 @@ def _status(tx: Tx, order: StoredOrder) -> Upkeep | None:
     return patch_status_store.find(tx, *status_update.place(tx, order))
 
 
+def _stored(status: Upkeep | None) -> list[RecentPatch]:
+    return msgspec.convert((status and status.body.get(RECENT_PATCHES)) or [], list[RecentPatch])
+
+
 def _recent(status: Upkeep | None, now: datetime) -> list[RecentPatch]:
-    patches = msgspec.convert((status and status.body.get(RECENT_PATCHES)) or [], list[RecentPatch])
+    patches = _stored(status)
     return [patch for patch in patches if patch.ended_at > now - RECENT] or patches[-1:]
 
 

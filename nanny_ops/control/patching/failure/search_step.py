@@ -1,0 +1,59 @@
+"""What a step of a search leaves behind: which updates are downgraded now, and their holds on that target alone.
+
+A step is an experiment. It never counts as a failed patch, and says nothing about an update on other targets.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from nanny_ops.control.db.database import Tx
+from nanny_ops.control.fleet.store import patch_status_store
+from nanny_ops.control.orders.store.order_store import StoredOrder
+from nanny_ops.control.patching import status_update
+from nanny_ops.control.patching import verdict as patch_verdict
+from nanny_ops.control.patching.estimate import Place
+from nanny_ops.control.patching.failure import failure_history, recent_updates, undone_patch
+from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.protocol import downgrade
+from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.patch_report import PatchReport
+
+
+def remember(tx: Tx, step: StoredOrder, report: PatchReport | None, now: datetime) -> None:
+    """Store the state after a step that has ended, with or without a result.
+
+    An update counts as downgraded unless the node has seen all its packages installed, so that the search restores it.
+    """
+    place, order = status_update.place(tx, step), step.request_as(PatchSpec).downgrade
+    status = patch_status_store.find(tx, *place)
+    if status is None or order is None or step.guest_id is not None:
+        return
+    if report is not None and report.recent_updates is not None:
+        earlier = [one.update for one in recent_updates.record_of(status).downgraded]
+        named = downgrade.named(earlier, [*order.packages, *order.restore])
+        restored = [one for one in named if not downgrade.named(report.downgraded, [one.source])]
+    elif patch_verdict.of(step).changed is not False:
+        tried = downgrade.named(recent_updates.of(tx, status), order.packages)
+        report, restored = replace(report or PatchReport(), downgraded=tried), []
+    else:
+        return
+    undone_patch.after_downgrade(tx, step, report, now)
+    undone_patch.after_restore(tx, step, recent_updates.versions_of(*restored))
+    _limit_holds(tx, place, report.downgraded, restored)
+    recent_updates.remember_step(tx, step, report, restored, now)
+
+
+def _limit_holds(tx: Tx, place: Place, downgraded: Sequence[RecentUpdate], restored: Sequence[RecentUpdate]) -> None:
+    """End the holds of the restored updates, and keep those of the downgraded updates from other targets."""
+    if (status := patch_status_store.find(tx, *place)) is None:
+        return
+    own, gone = failure_history.of(status), set(recent_updates.versions_of(*restored))
+    here_only = {*own.undone_here_only, *recent_updates.versions_of(*downgraded)}
+    own = replace(
+        own,
+        undone=[one for one in own.undone if one not in gone],
+        downgraded=[one for one in own.downgraded if one not in gone],
+        undone_here_only=sorted(here_only - gone),
+    )
+    failure_history.put(tx, status, own)
