@@ -150,3 +150,44 @@ def test_updates_are_downgraded_on_order(node: Node) -> None:
     assert recent(run(node, CAREFUL)) == ["python3-till", "shop"]
     a_failed_service_is_back_with_its_data_and_no_job_has_run(node)
     a_downgrade_that_makes_it_worse_is_rolled_back(node)
+
+
+def step(node: Node, packages: str = "", restore: str = "") -> JobResult:
+    order = Downgrade(packages=packages.split(), restore=restore.split(), is_search_step=True, search_id="search-1")
+    result = run(node, Plan(protect="require-snapshot" if packages else "none", downgrade=order))
+    assert (result.outcome, result.report.watch) == ("ok", None), result.reason
+    return result
+
+
+def pinned(result: JobResult) -> list[str]:
+    return sorted(pin.partition("=")[0] for pin in result.report.pins or ())
+
+
+def test_a_search_downgrades_and_restores_updates_without_a_repository(node: Node) -> None:
+    node.guest.sh("package receipt 1.0-1; install_now")
+    fault = 'assert not os.path.exists("/srv/monday")'
+    node.guest.sh(f"shop 1.0-1+lab1 pass; offer; till 1.0-1+lab1 '{fault}'; offer")
+    node.guest.sh("package receipt 1.0-1+lab1 'Depends: shop (>= 1.0-1+lab1)'; offer; publish")
+    updates = run(node, CAREFUL).report.recent_updates
+    assert {one.source: one.needs for one in updates} == {"python3-till": [], "receipt": ["shop"], "shop": []}
+    node.guest.sh(
+        "rm -rf /etc/apt/sources.list /etc/apt/sources.list.d/* /var/lib/apt/lists/*_* /var/cache/apt/archives/*.deb\n"
+        "echo sold >/srv/monday; within 90 systemctl is-failed shop"
+    )
+
+    first = step(node, "python3-till receipt shop")
+    assert node.guest.state() == ["1.0-1", "1.0-1", "active"]
+    assert (recent(first), pinned(first)) == ([], ["python3-till", "receipt", "shop"])
+
+    second = step(node, restore="python3-till shop")
+    assert node.guest.state()[:2] == ["1.0-1+lab1", "1.0-1+lab1"]
+    assert [one.name for one in second.report.stale if one.why == "failed"] == ["shop.service"]
+    assert (second.report.downgraded, pinned(second)) == ([], ["receipt"])
+    assert second.report.recent_updates == [one for one in updates if one.source != "receipt"]
+
+    third = step(node, "python3-till", "receipt")
+    assert node.guest.state() == ["1.0-1", "1.0-1+lab1", "active"]
+    assert {one.name: one.action for one in third.packages} == {"python3-till": "downgrade", "receipt": "upgrade"}
+    assert (recent(third), pinned(third)) == (["receipt", "shop"], ["python3-till"])
+    assert third.report.protection.name == first.report.protection.name
+    assert node.guest.sh("cat /srv/monday") == "sold"

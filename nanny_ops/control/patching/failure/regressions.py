@@ -22,6 +22,7 @@ from nanny_ops.control.patching.failure import (
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
+from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version
@@ -145,9 +146,11 @@ def _followed(
         return new
     if not symptom.is_open:
         ended = replace(earlier, symptom=symptom)
-        if not earlier.symptom.is_open:
+        place = status_update.place(tx, check)
+        # A running search draws its own conclusion, after it has checked that its test is reliable.
+        if not earlier.symptom.is_open or place in searches.running(tx, check.team_id):
             return ended
-        done = recent_updates.record_of(patch_status_store.find(tx, *status_update.place(tx, check))).downgraded
+        done = recent_updates.record_of(patch_status_store.find(tx, *place)).downgraded
         return replace(ended, confirmed=confirmation.at_end(own, ended, done) or earlier.confirmed)
     if earlier.confirmed and not earlier.symptom.is_open:
         if not downgrade_offer.has_failed_since(symptom, earlier.last_seen_at):
