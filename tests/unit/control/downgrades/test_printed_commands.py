@@ -30,6 +30,7 @@ from nanny_ops.control.patching.failure import failure_history, story
 from nanny_ops.protocol import updater
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.condition import ConditionState
+from nanny_ops.protocol.regression import CRASHED
 from nanny_ops.protocol.text import printed_command
 from tests.support.typed_command import said, typed
 from tests.unit.control import batch_site
@@ -41,7 +42,8 @@ from tests.unit.diagnosis.probes import test_last_patch
 #: As a reader finds a command: between single quotes, or from a colon to the end of its line.
 COMMAND = re.compile(r"'nanny-ops ([^'\n]+)'|: nanny-ops (.+)")
 IMAGE = "image:example.org/shop:2"
-REGRESSION, PATCH, DOWNGRADE, STORY = "regression.found", "patch.ended", "downgrade.ended", "story"
+REGRESSION, FAILURE = "regression.found", "failure.found"
+PATCH, DOWNGRADE, STORY = "patch.ended", "downgrade.ended", "story"
 
 
 @dataclass
@@ -107,16 +109,13 @@ def likely(admin: Admin) -> None:
 
 def wrongly_likely(admin: Admin) -> None:
     admin.node.monday("openssl")
+    admin.node.downgrade("nginx")
 
 
 def several(admin: Admin) -> None:
     admin.node.why = "unit"
     admin.node.monday("openssl")
-
-
-def suspicion(admin: Admin) -> None:
-    admin.node.signal = "error_line"
-    likely(admin)
+    assert [words for words, _ in COMMAND.findall(admin.read(STORY))] == ["patch downgrade 100 --search"]
 
 
 def vendor(admin: Admin) -> None:
@@ -125,25 +124,30 @@ def vendor(admin: Admin) -> None:
     assert "may damage that data" in admin.read(REGRESSION)
 
 
-def vendor_among_several(admin: Admin) -> None:
+def vendor_among_several(admin: Admin, why: str = "unit", guilty: str = "nginx") -> None:
     node = admin.node
-    node.why, node.guilty = "unit", "nginx"
+    node.why, node.guilty = why, guilty
     node.patch()
     update = node.recent["nginx"]
     node.recent["nginx"] = replace(update, packages=[replace(one, from_distribution=False) for one in update.packages])
     node.check()
-    for text in (admin.read(REGRESSION), typed("patch downgrade web1 --search --dry-run").output):
+    assert ("may damage that data" in admin.read(FAILURE)) == (why == "unit")
+
+
+def vendor_of_another_program(admin: Admin) -> None:
+    vendor_among_several(admin, "library", "openssl")
+    for text in (admin.read(FAILURE), typed("patch downgrade web1 --search --dry-run").output):
         assert "The search leaves out nginx (may have migrated data)." in text
 
 
 def only_vendors(admin: Admin) -> None:
-    admin.node.replaced = {}
-    several(admin)
-    assert "--search" not in admin.read(REGRESSION)
+    admin.node.replaced, admin.node.why = {}, "library"
+    admin.node.monday("openssl")
 
 
 def held_suspect(admin: Admin) -> None:
-    several(admin)
+    admin.node.why = "unit"
+    admin.node.monday("nginx")
     typed("hold add libssl* --guest web1 --reason certified")
     assert "The search leaves out openssl (has a hold)." in admin.read(STORY)
 
@@ -184,7 +188,7 @@ def suspect_only(admin: Admin, name: str) -> None:
         report = look(record)
         suspect = {"name": name, "version": "2", "why": "unit", "is_installed": admin.node.has.get(name) != 1}
         for symptom in report.get("regression_check", {}).get("regressions", []):
-            symptom["suspects"] = [suspect]
+            symptom |= {"suspects": [suspect], "how_ended": CRASHED}
         return report
 
     admin.monkeypatch.setattr(admin.node, "_look", with_suspect)
@@ -270,14 +274,14 @@ CASES = [
     (likely, "regressed", REGRESSION, "downgrade", "nginx", "works"),
     (likely, "regressed", REGRESSION, "--accept-loss", "", "works"),
     (repaired_regression, "regressed", REGRESSION, "--dry-run", "", "works"),
-    (wrongly_likely, "regressed", REGRESSION, "--search", "openssl", "works"),
-    (several, "regressed", REGRESSION, "downgrade", "openssl", "works"),
-    (suspicion, "works", REGRESSION, "downgrade", "nginx", "works"),
+    (wrongly_likely, "works", STORY, "--search", "nginx openssl", "works"),
+    (several, "works", FAILURE, "--search", "openssl", "works"),
     (vendor, "regressed", REGRESSION, "downgrade", "nginx", "works"),
-    (vendor_among_several, "regressed", REGRESSION, "nginx", "nginx", "works"),
+    (vendor_among_several, "works", FAILURE, "--search --allow-vendor", "nginx", "works"),
+    (vendor_of_another_program, "works", FAILURE, "--search$", "openssl", "works"),
     (image, "regressed", REGRESSION, "downgrade", IMAGE, "works"),
-    (only_vendors, "regressed", REGRESSION, "openssl", "openssl", "works"),
-    (held_suspect, "regressed", STORY, "openssl", "openssl", "works"),
+    (only_vendors, "works", FAILURE, "--search --allow-vendor", "openssl", "works"),
+    (held_suspect, "works", STORY, "--search", "nginx", "works"),
     (excluded, "regressed", STORY, "downgrade", "nginx", "works"),
     (excluded, "regressed", STORY, "--accept-loss", "", "works"),
     (twin, "regressed", REGRESSION, "downgrade", "nginx", "works"),
@@ -370,10 +374,10 @@ def test_an_investigation_leads_to_the_command_with_its_options(admin: Admin) ->
     assert (admin.old, admin.state) == ("nginx", "works")
 
 
-def test_no_search_is_offered_that_would_only_try_innocent_updates(admin: Admin) -> None:
+def test_no_search_is_offered_for_a_known_cause_that_cannot_be_downgraded(admin: Admin) -> None:
     suspect_only(admin, updater.as_package("wiki"))
     assert "--search" not in admin.read(REGRESSION)
-    assert "No search can try" in admin.read(REGRESSION)
+    assert "cannot downgrade that update" in admin.read(REGRESSION)
 
 
 def test_a_healthy_guest_is_offered_no_package(admin: Admin) -> None:
@@ -386,6 +390,7 @@ def test_the_old_version_is_refused_with_the_name_of_its_update(admin: Admin, gu
     admin.node.monday(guilty)
     refusal = str(typed("patch downgrade web1 nginx=1 --yes").exception)
     assert not admin.node.records
+    assert "If 1 is the faulty version, there is nothing to do" in refusal
     name = re.findall(r"write (\S+),", refusal)[0]
     assert typed(f"patch downgrade web1 {name} --yes").exit_code == 0
     assert admin.old == "nginx"
@@ -478,4 +483,4 @@ def test_a_dry_run_says_when_the_symptom_has_ended(admin: Admin) -> None:
     likely(admin)
     assert "has ended" not in said("patch web1 --dry-run")
     typed("patch downgrade web1 nginx --yes")
-    assert "The symptom of its regression has ended." in typed("patch web1 --dry-run").output
+    assert "The failure that an earlier check found has ended." in typed("patch web1 --dry-run").output
