@@ -67,7 +67,7 @@ class _Bisection:
         self, groups: Sequence[Group], steps: Sequence[SearchStep], refused: Iterable[Collection[str]]
     ) -> None:
         self._groups = groups
-        self._refused = set(map(frozenset, refused))
+        self._refused = {frozenset(state) for state in refused}
         self._unclear = [frozenset(one.downgraded) for one in steps if one.result == "unclear"]
         self._unread = [(frozenset(one.downgraded), one.result == "works") for one in steps if one.result != "unclear"]
         #: The clear results that the algorithm has read so far, in its own order.

@@ -70,7 +70,7 @@ def _scope(
 
 def _unsupported(tx: Tx, machine: Machine) -> dict[str, str]:
     """Return the updates that cannot take part even with ``allow_vendor``, each with the reason."""
-    found = {}
+    found: dict[str, str] = {}
     if machine.target.vmid is None:
         found = {
             one.source: "may have migrated data; a host has no snapshot"

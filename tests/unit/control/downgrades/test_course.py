@@ -132,7 +132,7 @@ def test_a_symptom_that_outlasts_a_downgrade_is_told_once_more(node: Node, is_in
     node.has_clients = True
     node.check()
     node.check()
-    told = messages(node, "regression.found")
+    told = [*messages(node, "regression.found"), *messages(node, "failure.found")]
     assert len(told) == count
     assert is_in_result or "The downgrade of nginx has not ended the fault" in str(told[-1])
 
@@ -221,17 +221,14 @@ def test_a_downgrade_says_that_it_waits_for_a_maintenance(node: Node, monkeypatc
         states.clear()
 
 
-def test_without_a_likely_update_mail_and_list_offer_only_the_search(node: Node) -> None:
+def test_without_a_cause_the_list_marks_no_update_and_offers_the_search(node: Node) -> None:
     node.why = "unit"
     node.monday("openssl")
-    (mail,) = messages(node, "regression.found")
-    text, listed = " ".join(mail.lines), node.plan()
-    assert "It is one of these: nginx 2, libssl3 2." in text
-    assert text.count("patch downgrade") == text.count(listed["way_back"]) == text.count("--search") == 1
-    marked = {one["source"]: one["is_likely"] for one in listed["updates"] if one["is_suspect"]}
-    assert marked == {"nginx": False, "openssl": False}
+    listed = node.plan()
+    assert listed["way_back"] == "nanny-ops patch downgrade 100 --search"
+    assert not any(one["is_suspect"] or one["is_likely"] for one in listed["updates"])
     assert node.downgrade(search=True)["faulty"] == ["openssl"]
-    assert len(messages(node, "regression.found")) == 1
+    assert (len(messages(node, "failure.found")), messages(node, "regression.found")) == (1, [])
 
 
 def test_a_guess_about_a_broken_guest_is_offered_as_a_search(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -60,7 +60,7 @@ def test_result_mail_and_story_name_the_service_and_its_restart(sparing: Sparing
     story = sparing.story()
     assert story.summary == "The downgrade of nginx is not yet in effect: docker.service still runs the newer version."
     assert story.next_step.startswith(f"Run {RESTART}")
-    assert "The likely cause is nginx" in story.cause
+    assert "The cause is nginx" in story.cause
     assert f"{story.summary} {story.next_step}" in sparing.http.get("/api/overview").text
     assert len(messages(sparing, "regression.found")) == 1
     assert sparing.downgrade("nginx")["symptom"] == "unknown"
@@ -89,7 +89,7 @@ def test_failures_before_the_restart_say_nothing_about_the_downgrade(sparing: Sp
     sparing.failed_at = stamp(sparing.now)
     sparing.restart()
     sparing.check()
-    assert "The likely cause is nginx" in sparing.story().cause
+    assert "The cause is nginx" in sparing.story().cause
     assert sparing.story().next_step == "Use the function that failed once, then run 'nanny-ops patch 100 --dry-run'."
 
 
@@ -115,10 +115,11 @@ def test_a_downgrade_that_has_not_helped_offers_its_security_fix(node: Node) -> 
         assert "--include-held libssl3,openssl" in text
 
 
-def test_the_downgrade_and_the_search_have_different_buttons(node: Node) -> None:
+@pytest.mark.parametrize(("why", "label"), [("named", "Downgrade…"), ("unit", "Search for the cause…")])
+def test_the_downgrade_and_the_search_have_different_buttons(node: Node, why: str, label: str) -> None:
+    node.why = why
     node.monday("nginx")
-    labels = [part.button.label for part in advice.parts(node.story().next_step) if part.button]
-    assert labels[:2] == ["Downgrade…", "Search for the cause…"]
+    assert next(part.button.label for part in advice.parts(node.story().next_step) if part.button) == label
 
 
 @pytest.mark.parametrize(("state", "outcome"), [("unused", "ok"), ("fails", "partial")])
