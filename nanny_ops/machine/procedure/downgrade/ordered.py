@@ -57,8 +57,9 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
         search_step.look_before(context)
     if order.images:
         _begin_images(context, order)
-    Record.of(context).mark_downgraded(entries)
-    if not order.is_search_step:  # a search only tries an update, and so keeps the way back from its old version
+    if order.is_search_step:  # a search only tries an update, and so keeps the way back from its old version
+        Record.of(context).mark_downgraded(entries)
+    else:
         Record.of(context).forget_earlier(updates)
     of_images = [one for one in facts.restored if is_image(one.source)]
     context.journal.note(downgraded=updates, restored=[*(entry.update for entry in restored), *of_images])

@@ -40,9 +40,9 @@ class Entry:
     services: list[str] = field(default_factory=list)
     #: For an image: each service that has got it, with the image that it had.
     images: list[ImageUpdate] = field(default_factory=list)
-    #: The packages or services that a downgrade has begun to change, until they were seen with their update again.
+    #: The packages or services that a search has begun to downgrade, until they were seen with their update again.
     downgraded: list[str] = field(default_factory=list)
-    #: The SHA-256 of each new version that a downgrade has saved, by the name of its package.
+    #: The SHA-256 of each new version that a search has saved, by the name of its package.
     new_checksums: dict[str, str] = field(default_factory=dict)
 
 

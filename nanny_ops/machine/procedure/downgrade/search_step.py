@@ -74,15 +74,18 @@ def conclude(context: JobContext, stdout: bytes) -> None:
         of_packages, of_images = _named(packages.read(), named), _named(images.read(), named)
         pending = [one for one in of_packages if restoring.pending_packages(one, state)]
         pending += [one for one in of_images if restoring.pending_images(one, applications)]
-        complete = [one for one in (*of_packages, *of_images) if one not in pending]
-        for record in (packages, images):
-            record.change(lambda entry: replace(entry, downgraded=[]) if _is_among(entry.update, complete) else entry)
     except (StepFailed, MachineError, OSError) as error:
         context.log(error)
         context.notes.append(_STATE_UNKNOWN)
         return
     still = [one for one in named if _is_among(one, pending)]
     context.remember(still_downgraded=still, versions_after_step=state.versions)
+    complete = [one for one in (*of_packages, *of_images) if one not in pending]
+    for record in (packages, images):
+        try:
+            record.change(lambda entry: replace(entry, downgraded=[]) if _is_among(entry.update, complete) else entry)
+        except OSError as error:  # a mark that stays only hides earlier updates
+            context.log(error)
     _note_in_period(context, stdout, complete)
 
 
