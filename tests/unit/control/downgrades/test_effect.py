@@ -22,6 +22,7 @@ class Sparing(Node):
     spared: str = "docker.service"
     #: The time of the last failure, if no client has come since.
     failed_at: str = ""
+    last_failure: str = ""
 
     @property
     def _fails(self) -> bool:
@@ -32,6 +33,10 @@ class Sparing(Node):
         names = [self.spared] if self.spared and self.has["nginx"] == 1 else []
         stale = [{"name": name, "packages": ["nginx"], "why": "protected"} for name in names]
         found["report"] |= {"stale": stale, "services": names, "reboot_required": False}
+        for symptom in found["report"].get("regression_check", {}).get("regressions", []):
+            if symptom["state"] == "fails":
+                self.last_failure = symptom["last_at"]
+            symptom["last_at"] = self.last_failure
         if self.failed_at:
             (symptom,) = found["report"]["regression_check"]["regressions"]
             symptom |= {"state": "fails", "last_at": self.failed_at}
