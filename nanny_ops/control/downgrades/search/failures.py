@@ -10,7 +10,7 @@ from nanny_ops.control.patching.failure import failure_history, known_regression
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SymptomState, TestResult
 
 #: How long a test waits for a client or a job, and how often it checks meanwhile.
-PATIENCE, CHECK_INTERVAL = timedelta(minutes=20), timedelta(minutes=2)
+PATIENCE, CHECK_INTERVAL = timedelta(minutes=20), timedelta(seconds=40)
 
 
 def reported(tx: Tx, machine: Machine) -> dict[str, str]:
