@@ -7,7 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from nanny_ops.machine.procedure.health import difference, look, shell
+from nanny_ops.machine.procedure import shell
+from nanny_ops.machine.procedure.health import difference, look
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network_reading import Peer
 from nanny_ops.protocol.dependency import Connection

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import difference, fetching, shell
+from nanny_ops.machine.procedure import shell, target_query
+from nanny_ops.machine.procedure.health import difference, fetching
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.run import ProcessResult, run
@@ -212,7 +212,7 @@ def test_the_sites_and_upstreams_of_a_proxy_are_read(program: str, tmp_path: Pat
     (tmp_path / "more").mkdir()
     (tmp_path / "main").write_text(main.replace("FOLDER", str(tmp_path)))
     (tmp_path / "more/file").write_text(included)
-    script = Path(shell.__file__).with_name("sites.sh").read_text()
+    script = (shell.FOLDER / "sites.sh").read_text()
     script += 'cd /proc; pid=$$ arguments="-c $1 -f $1 --configFile=$1"; print_sites "$2"'
     argv = ["sh", "-c", script, "sh", str(tmp_path / "main"), program]
     rows = run(argv, timeout=TIME_LIMIT, env={"PATH": "/usr/bin:/bin", "LC_ALL": "C"}).stdout.decode().splitlines()

@@ -6,8 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.asking import coverage
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.release import shell as release_shell

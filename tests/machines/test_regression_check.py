@@ -56,7 +56,7 @@ for name in smarty3 jq python3-yaml memcached; do
     sed -i 's/^Version: .*/Version: 99/; /^Depends/s/ (= [^)]*)//' $name/DEBIAN/control
     dpkg-deb -Znone --build $name $name.sound
 done
-sed -i 's/this->_execute(/this->_execute broken(/' smarty3/usr/share/php/smarty3/sysplugins/smarty_internal_templatebase.php
+sed -i 's/this->_execute(/this->_execute broken(/' smarty3/usr/share/php/smarty3/*/smarty_internal_templatebase.php
 cp /bin/false jq/usr/bin/jq
 for name in */; do sed -i 's/^Version: .*/Version: 100/' $name/DEBIAN/control; dpkg-deb -Znone --build ${name%/}; done
 """

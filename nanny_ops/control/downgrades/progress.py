@@ -4,7 +4,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
-from nanny_ops.control.downgrades.search.ordering import Group
 from nanny_ops.control.patching.failure.target_damage import Damage
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest, SearchAnswer, SearchQuestion, SearchStep, SymptomState
@@ -13,6 +12,14 @@ from nanny_ops.protocol.patch_order import PatchOptions
 from nanny_ops.protocol.text.clock import EPOCH
 
 Step = Literal["", "downgrade", "check", "reinstall"]
+
+
+@dataclass(frozen=True)
+class Group:
+    """Source packages that can only be installed together, and all other candidates that they need."""
+
+    sources: list[str]
+    needs: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -30,7 +30,7 @@ from nanny_ops.control.gate.store import UnsettledTarget
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.observation import searches
+from nanny_ops.control.patching.failure import searches
 from nanny_ops.control.support import validators
 from nanny_ops.protocol.logic import target_key
 from nanny_ops.protocol.pve.volume import named_storages

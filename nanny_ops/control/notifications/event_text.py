@@ -17,9 +17,8 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import explanation, status_update
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import condition, held_versions, patch_story, pinned_fixes
+from nanny_ops.control.patching.failure import condition, held_versions, patch_story, pinned_fixes, searches
 from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.spec import PatchSpec, PatchSummary
 from nanny_ops.control.reports import results, wording
 from nanny_ops.control.reports import store as report_store

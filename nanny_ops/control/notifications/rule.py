@@ -15,7 +15,7 @@ from nanny_ops.control.notifications import store as notification_store
 from nanny_ops.control.notifications.store import Target
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
-from nanny_ops.control.patching.observation import searches
+from nanny_ops.control.patching.failure import searches
 from nanny_ops.protocol.notification import Severity
 from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.verdict import TONES, worst

@@ -20,8 +20,7 @@ from nanny_ops.control.orders.order_kind import Draft, OrderKind
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import held_versions, pinning, unheld_pins
-from nanny_ops.control.patching.observation import searches
+from nanny_ops.control.patching.failure import held_versions, pinning, searches, unheld_pins
 from nanny_ops.control.patching.store import observation_store, pin_store
 from nanny_ops.control.support.name_list import join_names
 from nanny_ops.errors import Conflict, NannyError

@@ -11,9 +11,9 @@ from dataclasses import replace
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import sight, target_query
+from nanny_ops.machine.procedure import shell, sight, target_query
 from nanny_ops.machine.procedure.health import baseline as health_baseline
-from nanny_ops.machine.procedure.health import difference, fetching, look, shell
+from nanny_ops.machine.procedure.health import difference, fetching, look
 from nanny_ops.machine.procedure.health.asking import caller
 from nanny_ops.machine.procedure.health.baseline import Baseline, BaselineStore
 from nanny_ops.machine.procedure.health.course import Course

@@ -5,7 +5,7 @@ import re
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import flaw_of
 from nanny_ops.diagnosis.profile import Profile
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, compact, profile_script
 from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from functools import cached_property
 
-from nanny_ops.machine.procedure.health.shell import CONFIG_TESTS
+from nanny_ops.machine.procedure.shell import CONFIG_TESTS
 from nanny_ops.machine.release.shell import FOLDER, Rows, first, run_script
 from nanny_ops.machine.targets.target import Target
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.health.shell import CONFIG_TESTS
+from nanny_ops.machine.procedure.shell import CONFIG_TESTS
 from nanny_ops.machine.release.check import found, repair
 from nanny_ops.machine.release.facts import Facts
 from nanny_ops.machine.release.shell import FOLDER, Rows, run_script, text_of

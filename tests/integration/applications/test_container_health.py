@@ -2,7 +2,7 @@
 
 import pytest
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.remedy import restart
 from nanny_ops.machine.procedure.target_query import run_queries

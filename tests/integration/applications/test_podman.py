@@ -7,8 +7,8 @@ import pytest
 
 from nanny_ops.lab.guests.docker_image import podman_image
 from nanny_ops.machine.interface.verbs import JobResult
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import difference, look, shell, uses
+from nanny_ops.machine.procedure import shell, target_query
+from nanny_ops.machine.procedure.health import difference, look, uses
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import manager_of

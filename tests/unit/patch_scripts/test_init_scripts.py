@@ -7,7 +7,7 @@ import pytest
 
 from nanny_ops.diagnosis.sources import decisive_line
 from nanny_ops.machine.interface.plan import Plan
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.probe import run_probes
 from nanny_ops.machine.run import run
 from nanny_ops.protocol.probe import Probe
@@ -82,7 +82,7 @@ def test_a_service_is_its_daemon_and_not_its_supervisor(awk: Path, guest: Path) 
 def test_syslog_gives_each_service_its_lines_across_zone_and_year(awk: Path, guest: Path) -> None:
     (guest / "messages").write_text(SYSLOG)
     now = int(datetime.fromisoformat("2027-01-01T00:00:10+01:00").timestamp())
-    setup = f"""root=$work; . {Path(shell.__file__).parent}/init/scripts.sh
+    setup = f"""root=$work; . {shell.FOLDER}/init/scripts.sh
         read_syslog() {{ cat "$work/messages"; }}; date() {{ echo {now} 2027 +0100; }}
     """
     lines = call(awk, ("init_scripts",), f"{setup}log_of late --since {now - 12}", guest)

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from nanny_ops.control.downgrades.search.ordering import Group
+from nanny_ops.control.downgrades.progress import Group
 from nanny_ops.protocol.downgrade_run import SearchStep
 
 State = frozenset[str]

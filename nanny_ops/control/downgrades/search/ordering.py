@@ -1,15 +1,8 @@
 """The order in which a search installs its candidates again."""
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
 
-
-@dataclass(frozen=True)
-class Group:
-    """Source packages that can only be installed together, and all other candidates that they need."""
-
-    sources: list[str]
-    needs: list[str] = field(default_factory=list)
+from nanny_ops.control.downgrades.progress import Group
 
 
 def groups(preferred: Sequence[str], needs: Mapping[str, Collection[str]]) -> list[Group]:

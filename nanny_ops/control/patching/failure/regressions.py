@@ -18,11 +18,11 @@ from nanny_ops.control.patching.failure import (
     downgrade_offer,
     failure_history,
     recent_updates,
+    searches,
 )
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import KnownRegression, sharing_announcements, versions_of
 from nanny_ops.control.patching.failure.suspects import Suspects
-from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import package_store
 from nanny_ops.control.patching.store.offered_store import Version

@@ -189,7 +189,7 @@ def _of_history(
                 story = replace(regression_story.of(own, first, named), held=held)
                 story = replace(story, notes=[*story.notes, *regression_story.notes(own, but=first)])
                 return _with_failures(replace(told, story=_with_offer(story, offer), offer=offer), own)
-            story = story and replace(story, next_step=story.next_step or offer.text)
+            story = replace(story, next_step=story.next_step or offer.text)
     if notes := regression_story.notes(own):
         story = replace(story, notes=[*story.notes, *notes]) if story else Story(notes=notes)
     minor = [] if told.needs_attention else regression_story.lines(own.failures)

@@ -18,9 +18,8 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders import lifecycle, order_service
 from nanny_ops.control.orders.store.order_store import UNLISTED
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import regressions
+from nanny_ops.control.patching.failure import regressions, searches
 from nanny_ops.control.patching.observation import period as observation_period
-from nanny_ops.control.patching.observation import searches
 from nanny_ops.control.patching.observation.period import RETRY_AFTER, Period
 from nanny_ops.control.patching.store import observation_store
 from nanny_ops.errors import Conflict, NannyError

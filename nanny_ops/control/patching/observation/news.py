@@ -16,10 +16,10 @@ from nanny_ops.control.accounts.store import team_store
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.patching.estimate import Place
-from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.patching.failure import failure_history, searches
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
 from nanny_ops.control.patching.failure.known_regression import ERROR_LINE, KnownRegression, sharing_announcements
-from nanny_ops.control.patching.observation import failure_events, searches
+from nanny_ops.control.patching.observation import failure_events
 from nanny_ops.control.patching.observation.failure_events import Group
 from nanny_ops.control.patching.observation.period import Period
 from nanny_ops.control.patching.store import observation_store

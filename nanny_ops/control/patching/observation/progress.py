@@ -9,8 +9,8 @@ from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import status_update
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import regressions
-from nanny_ops.control.patching.observation import news, searches, unwatched
+from nanny_ops.control.patching.failure import regressions, searches
+from nanny_ops.control.patching.observation import news, unwatched
 from nanny_ops.control.patching.observation import period as observation_period
 from nanny_ops.control.patching.observation.period import FIRST_DAY, RETRY_AFTER, Period
 from nanny_ops.control.patching.spec import PatchSpec

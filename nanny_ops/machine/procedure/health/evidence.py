@@ -7,8 +7,8 @@ from typing import NamedTuple
 from nanny_ops.diagnosis.profile import Item
 from nanny_ops.diagnosis.sources import decisive_line, error_causes
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import container_suspects, look, shell, suspects, updater_suspects
+from nanny_ops.machine.procedure import shell, target_query
+from nanny_ops.machine.procedure.health import container_suspects, look, suspects, updater_suspects
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.finding import Finding

@@ -8,8 +8,7 @@ from urllib.parse import quote, urljoin, urlsplit
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.page_flaws import USER_AGENT
 from nanny_ops.diagnosis.profile import NO_ANSWER, Item
-from nanny_ops.machine.procedure import probe_checks, setup_page, target_network, target_query
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import probe_checks, setup_page, shell, target_network, target_query
 from nanny_ops.machine.procedure.health.asking import questions
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look

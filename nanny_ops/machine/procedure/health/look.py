@@ -9,8 +9,8 @@ from typing import NamedTuple
 from nanny_ops.diagnosis import profile
 from nanny_ops.diagnosis.profile import Item, Profile
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import probe_checks
-from nanny_ops.machine.procedure.health import container, listeners, network_reading, shell, unit
+from nanny_ops.machine.procedure import probe_checks, shell
+from nanny_ops.machine.procedure.health import container, listeners, network_reading, unit
 from nanny_ops.machine.procedure.health.answer import Answer, Outcome
 from nanny_ops.machine.procedure.health.container import CONTAINER, Container, Engine
 from nanny_ops.machine.procedure.health.listeners import Listener, Site

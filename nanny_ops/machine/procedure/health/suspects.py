@@ -4,8 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.baseline import Baseline
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.targets.target import Target

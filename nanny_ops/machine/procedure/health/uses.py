@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import NamedTuple
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.target_query import Query, QueryResult
 from nanny_ops.protocol.logic.package_list import plain

@@ -9,8 +9,8 @@ from dataclasses import asdict, replace
 
 from nanny_ops.diagnosis import profile
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import probe_checks, target_query
-from nanny_ops.machine.procedure.health import abilities, carrying, dns_port, evidence, fetching, look, result, shell
+from nanny_ops.machine.procedure import probe_checks, shell, target_query
+from nanny_ops.machine.procedure.health import abilities, carrying, dns_port, evidence, fetching, look, result
 from nanny_ops.machine.procedure.health import baseline as health_baseline
 from nanny_ops.machine.procedure.health.activity import intake
 from nanny_ops.machine.procedure.health.asking import caller, coverage

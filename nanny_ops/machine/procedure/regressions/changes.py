@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.symptom import stamp

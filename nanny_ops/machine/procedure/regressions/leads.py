@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from nanny_ops.diagnosis.sources import decisive_line, error_causes
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.container import CONTAINER
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.unit import SUPERVISED

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from nanny_ops.diagnosis import failure_cause
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.regressions.period import Period
 from nanny_ops.machine.procedure.regressions.readings import Readings
 from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, OLD_VERSION, Regression

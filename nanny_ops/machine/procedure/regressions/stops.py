@@ -3,8 +3,7 @@
 import signal
 
 from nanny_ops.errors import MachineError
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.container import Container
 from nanny_ops.machine.procedure.health.kinds import user_managers
 from nanny_ops.machine.procedure.health.look import Look

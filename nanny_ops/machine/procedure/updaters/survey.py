@@ -6,7 +6,7 @@ from pathlib import Path, PurePosixPath
 
 from nanny_ops.errors import MachineError
 from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health.shell import OWN_PROGRAM
+from nanny_ops.machine.procedure.shell import OWN_PROGRAM
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.machine.procedure.updaters import community, version_output
 from nanny_ops.machine.targets.target import Target

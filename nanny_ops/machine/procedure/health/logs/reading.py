@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import cast, get_args
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.logs.counts import Counts, Course, Events, Signal
 from nanny_ops.machine.procedure.health.unit import number
 from nanny_ops.machine.procedure.target_query import Query, QueryResult

@@ -8,8 +8,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 from nanny_ops.diagnosis.profile import Item
-from nanny_ops.machine.procedure import target_query
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell, target_query
 from nanny_ops.machine.procedure.health.finding import Finding, starting
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.network_reading import DNS, SUBJECTS, Network, Peer

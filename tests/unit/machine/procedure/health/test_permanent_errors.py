@@ -11,7 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from nanny_ops.machine.procedure.health import difference, shell
+from nanny_ops.machine.procedure import shell
+from nanny_ops.machine.procedure.health import difference
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.machine.procedure.health.permanent_errors import in_files

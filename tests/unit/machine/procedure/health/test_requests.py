@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.activity import intake, requests
 from nanny_ops.machine.procedure.health.look import Look
 from nanny_ops.patch_scripts.assembled import compact

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from nanny_ops.machine.procedure.health import shell
+from nanny_ops.machine.procedure import shell
 from nanny_ops.machine.procedure.health.course import Course
 from nanny_ops.machine.procedure.health.kinds import next_start
 from nanny_ops.machine.procedure.health.look import Look
@@ -33,7 +33,7 @@ def link(path: Path, target: Path) -> None:
 
 def read(its_shell: list[str], program: Path, folder: Path, libraries: str = "libz.so.1", used: str = "") -> Look:
     """Return the rows about a service whose processes have ``used``; only a folder "shared" is not root's."""
-    text = Path(shell.__file__).with_name("runtimes.sh").read_text().partition("# The daily check")[0]
+    text = (shell.FOLDER / "runtimes.sh").read_text().partition("# The daily check")[0]
     start = """tell() { printf 'check\\t%s\\t%s\\t%s\\n' "$@"; }; is_of_root() { [ "${1##*/}" != shared ]; }\n"""
     start += "until=9999999999 used=$4 libraries=$3\n"
     script = compact(f'{start}{text}\ntest_runtime app.service "$1" - "$2"')

@@ -1,4 +1,4 @@
-"""The shell scripts of this folder and of the regression check, as queries that run inside a target."""
+"""The shell scripts of the health check and of the regression check, as queries that run inside a target."""
 
 import base64
 import gzip
@@ -9,8 +9,10 @@ from pathlib import Path
 from nanny_ops.machine.procedure.target_query import Query
 from nanny_ops.patch_scripts.assembled import INIT_SCRIPTS, LOADED_CODE, compact
 
+#: The names of scripts are relative to this folder.
+FOLDER = Path(__file__).with_name("health")
 #: Which service has which test of its configuration; it is put before the scripts that ask.
-CONFIG_TESTS = Path(__file__).with_name("config_tests.sh")
+CONFIG_TESTS = FOLDER / "config_tests.sh"
 _LOG_FILES = ("docker", "logs/places", "logs/log_files")
 #: The files whose functions a script needs. One of awk becomes a variable with its name.
 _PARTS = {
@@ -52,7 +54,7 @@ _ASK_INIT = (
 )
 
 #: What makes a program of the admin fit to run; the updaters of applications need it too.
-OWN_PROGRAM = Path(__file__).with_name("own_program.sh")
+OWN_PROGRAM = FOLDER / "own_program.sh"
 
 
 def query(name: str, *arguments: str, seconds: int, max_output: int, has_systemd: bool = False) -> Query:
@@ -84,7 +86,7 @@ def _text(name: str) -> str:
 
 
 def _part(name: str) -> str:
-    file = Path(__file__).parent / name
+    file = FOLDER / name
     if file.suffix == ".awk":
         return f"{file.stem}={shlex.quote(compact(file.read_text('ascii')))}\n"
     return file.with_suffix(".sh").read_text("ascii")
