@@ -16,6 +16,7 @@ from nanny_ops.protocol import downgrade
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeChoice
 from nanny_ops.protocol.patch_report import restored
+from nanny_ops.protocol.regression import ServiceUpdates
 
 #: The services that use a package, each with the place of that package in the service's list; 0 is the closest.
 Users = dict[str, int]
@@ -64,14 +65,19 @@ def _suspects(tx: Tx, machine: Machine) -> tuple[list[str], list[str]]:
     return [name for name, _ in likely], [name for name, _ in possible]
 
 
+def uses(tx: Tx, updates: Sequence[RecentUpdate]) -> list[ServiceUpdates]:
+    """Return the packages that each service or job uses, as the patches of these updates reported them."""
+    patch_ids = sorted({update.patch_id for update in updates})
+    return [used for one in patch_ids for used in restored(patch_store.report_of(tx, one) or {}).service_updates]
+
+
 def _users(tx: Tx, updates: Sequence[RecentUpdate]) -> defaultdict[str, Users]:
     sources = {bare_name(one.name): update.source for update in updates for one in update.packages}
     found = defaultdict[str, Users](dict)
-    for patch_id in sorted({update.patch_id for update in updates}):
-        for used in restored(patch_store.report_of(tx, patch_id) or {}).service_updates:
-            names = [sources[name] for name in map(bare_name, used.packages) if name in sources]
-            for distance, source in enumerate(dict.fromkeys(names)):
-                found[source].setdefault(used.service, distance)
+    for used in uses(tx, updates):
+        names = [sources[name] for name in map(bare_name, used.packages) if name in sources]
+        for distance, source in enumerate(dict.fromkeys(names)):
+            found[source].setdefault(used.service, distance)
     return found
 
 

@@ -103,7 +103,7 @@ class _Course:
             self._end(Outcome.UNHEALTHY, ending.stays(machine, progress))
         else:
             why = ending.not_known(check, symptoms.unread_probe(self._tx, check, progress.symptoms))
-            self._succeed(f"{why} {check_again} checks again. {ending.how_to_undo(machine, progress.on_trial)}".strip())
+            self._succeed(f"{why} Then run {check_again}. {ending.how_to_undo(machine, progress.on_trial)}".strip())
 
     def _confirm(self, ended: Sequence[str]) -> None:
         """Record the cause of the symptoms that have ended.

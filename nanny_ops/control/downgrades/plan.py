@@ -57,7 +57,7 @@ def show(tx: Tx, person: Person, request: DowngradeRequest, settings: Settings, 
     if (search := found.progress.search) is None:
         served = storage_server.served_by(tx, machine.place[0], machine.target.vmid).storages
         return replace(planned, notes=_effects(machine, found, served))
-    restarts = planning.restarts([one for one in updates if one.source in planned.chosen])
+    restarts = planning.restarts(tx, [one for one in updates if one.source in planned.chosen])
     notes = planning.notes(tx, machine, found.spec, search, restarts)
     return replace(planned, notes=notes, steps=planning.max_tests(search), restarts=restarts, left_out=search.left_out)
 

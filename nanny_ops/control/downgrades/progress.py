@@ -57,7 +57,7 @@ class SearchProgress:
     reported: list[str] = field(default_factory=list)
     ended: list[str] = field(default_factory=list)
     #: The damage of a failed patch. A passed test closes it, so the search opens it again with each change.
-    damage: Damage | None = None
+    patch_damage: Damage | None = None
     #: The finished tests, and the sets of downgraded sources that apt refused.
     steps: list[SearchStep] = field(default_factory=list)
     refused: list[list[str]] = field(default_factory=list)

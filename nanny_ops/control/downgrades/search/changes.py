@@ -1,17 +1,15 @@
 """Bring a target into the state that a search needs, and track which updates are downgraded."""
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.parent_order import ParentOrder
 from nanny_ops.control.downgrades.progress import SearchProgress
 from nanny_ops.control.downgrades.search import texts
-from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
-from nanny_ops.control.patching.failure import downgrade_effect, failure_history, recent_updates
+from nanny_ops.control.patching.failure import downgrade_effect, recent_updates, repair_check
 from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
@@ -104,8 +102,6 @@ class Changes:
 
     def _reopen_damage(self) -> None:
         """Record that the target needs repair until the next test shows otherwise, if it did at the start."""
-        tx, place = self._run.tx, self._machine.place
-        status = patch_status_store.find(tx, *place) if self._search.damage else None
-        if status is not None and (own := failure_history.of(status)).damage is None:
-            failure_history.put(tx, status, replace(own, damage=self._search.damage))
+        tx, damage = self._run.tx, self._search.patch_damage
+        if damage is not None and repair_check.reopen(tx, self._machine.place, damage):
             self._machine = self._machine.refreshed(tx)

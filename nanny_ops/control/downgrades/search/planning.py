@@ -4,13 +4,19 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from nanny_ops.control.db.database import Tx
-from nanny_ops.control.downgrades import ending, symptoms
+from nanny_ops.control.downgrades import choices, ending, symptoms
 from nanny_ops.control.downgrades import images as downgrade_images
 from nanny_ops.control.downgrades.machine import Machine
 from nanny_ops.control.downgrades.progress import DowngradeSpec, Progress, SearchProgress
 from nanny_ops.control.downgrades.search import bisection, failures, ordering, texts, trials
 from nanny_ops.control.patching import hold, image
-from nanny_ops.control.patching.failure import downgrade_offer, downgrade_search, failure_history, regressions
+from nanny_ops.control.patching.failure import (
+    downgrade_offer,
+    downgrade_search,
+    failure_history,
+    regressions,
+    repair_check,
+)
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import SEARCH_STEPS
 from nanny_ops.protocol.downgrade_run import NAMED_CVES, DowngradeChoice, DowngradeRequest
@@ -37,13 +43,14 @@ def start(
     needs: dict[str, set[str]] = {}
     for update in candidates:
         needs.setdefault(update.source, set()).update(update.needs or ())
+    damage = repair_check.pending_damage(failure_history.of(machine.status))
     search = SearchProgress(
         candidates=candidates,
         groups=ordering.groups(_preferred(tx, machine, [one for one in chosen if one.source in needs]), needs),
         left_out=scope.left_out,
         uses_steps=SEARCH_STEPS in machine.agent.features,
         reported=reported,
-        damage=failure_history.of(machine.status).damage if symptoms.DAMAGE in reported else None,
+        patch_damage=damage if symptoms.DAMAGE in reported else None,
     )
     deciding = [] if request.ask else [symptoms.PROBES] if request.probes else reported
     sources = list(dict.fromkeys(one.source for one in chosen if one.source in needs))
@@ -123,9 +130,10 @@ def max_tests(search: SearchProgress) -> int:
     return bisection.max_tests(len(search.groups))
 
 
-def restarts(candidates: Sequence[DowngradeChoice]) -> list[str]:
-    """Return the services that are known to use the candidates."""
-    return sorted({service for one in candidates for service in one.services})
+def restarts(tx: Tx, candidates: Sequence[DowngradeChoice]) -> list[str]:
+    """Return the services that are known to use the candidates. A search starts no job, so jobs are omitted."""
+    jobs = {one.service for one in choices.uses(tx, candidates) if one.is_job}
+    return sorted({service for one in candidates for service in one.services} - jobs)
 
 
 def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress, services: Sequence[str]) -> list[str]:
@@ -134,11 +142,11 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
     known = f": {texts.names(services)}" if services else ""
     found = [
         f"The search downgrades {count}, and then reinstalls half of the remaining updates at a time.",
-        f"It needs at most {max_tests(search)} steps to find one faulty update.",
+        f"It needs at most {counted(max_tests(search), 'step')} to find one faulty update.",
         _test(tx, machine, spec),
         "The failure will return for some minutes during the search.",
         f"Each step restarts the services that use the changed packages{known}.",
-        "Protected services, such as Docker's engine, are not restarted.",
+        "Protected services, such as D-Bus and Docker's engine, are not restarted.",
         "Nothing is rolled back, so all data is kept.",
         f"At the end, only the faulty update and the updates that need it stay downgraded. {ending.HELD}",
         "If the search finds no faulty update, or if you cancel it, all updates are installed again.",
@@ -152,7 +160,8 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
 
 def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
     if spec.ask:
-        return f"Your answer decides each step. The search waits up to {trials.ANSWER_TIME // _MINUTE} minutes for it."
+        minutes = trials.ANSWER_TIME // _MINUTE
+        return f"Your own test decides each step. The search waits up to {minutes} minutes for each result."
     if spec.probes:
         return "Your probes decide each step: the test passes if all probes pass."
     return (

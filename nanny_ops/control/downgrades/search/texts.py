@@ -44,7 +44,7 @@ def state(progress: Progress, search: SearchProgress) -> str:
         return "all updates are installed"
     if count == 1:
         return f"{progress.on_trial[0].source} is downgraded"
-    return f"{count} of {total} updates are downgraded"
+    return f"{count} of {counted(total, 'update')} are downgraded"
 
 
 def question(name: str, clause: str) -> str:

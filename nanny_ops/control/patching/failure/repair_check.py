@@ -9,7 +9,7 @@ import msgspec
 from nanny_ops.control.agents.store.agent_store import Agent
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.dependencies.graph import Graph
-from nanny_ops.control.fleet.store import proxmox_store, snapshot_store
+from nanny_ops.control.fleet.store import patch_status_store, proxmox_store, snapshot_store
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import carried_baseline, status_update
@@ -63,6 +63,20 @@ def record(tx: Tx, place: Place, check: StoredOrder, patch: StoredOrder, now: da
     if not _is_shown(tx, own.damage, check) or _stays_unknown(own.damage, [check, patch]):
         return False
     failure_history.repaired(tx, place, own.damage.order_id, now)
+    return True
+
+
+def pending_damage(own: FailureHistory) -> Damage | None:
+    """Return the damage that waits for a repair, so that a search can record it again after a passed test."""
+    return own.damage
+
+
+def reopen(tx: Tx, place: Place, damage: Damage) -> bool:
+    """Record a damage again if a check has closed it, and return whether that was necessary."""
+    status = patch_status_store.find(tx, *place)
+    if status is None or (own := failure_history.of(status)).damage is not None:
+        return False
+    failure_history.put(tx, status, replace(own, damage=damage))
     return True
 
 

@@ -39,6 +39,8 @@ class Node:
     #: The source whose downgrade stops nginx, and the one that the node refuses.
     needed: str = ""
     declined: str = ""
+    #: The jobs that use OpenSSL.
+    jobs: tuple[str, ...] = ()
     has_mirror: bool = True
     manager: str = "apt"
     #: Fields of each replaced package.
@@ -141,7 +143,9 @@ class Node:
                 self.recent[source] = RecentUpdate(source=source, packages=packages, needs=needs, **origin)
                 self.has[source] = self.newest
                 done += changes
-        report = {"left": left, "service_updates": [{"service": "nginx.service", "packages": ["nginx", "libssl3"]}]}
+        jobs = [{"service": name, "is_job": True, "packages": ["libssl3"]} for name in self.jobs]
+        users = [{"service": "nginx.service", "packages": ["nginx", "libssl3"]}, *jobs]
+        report = {"left": left, "service_updates": users}
         if self.breaks_at_night and not record["only"]:
             return "unhealthy", done, report | _broken("nginx")
         running = [] if self.breaks_at_night else ["nginx.service"]

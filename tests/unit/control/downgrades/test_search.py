@@ -248,6 +248,12 @@ def test_a_search_that_an_earlier_release_left_open_installs_its_update_again(no
     assert run["reason"].startswith("The control plane was upgraded during the search.")
 
 
+def test_plan_lists_no_job_among_the_restarts(node: Node) -> None:
+    node.jobs = ("export.service",)
+    node.monday("openssl")
+    assert node.plan(search=True)["restarts"] == ["nginx.service"]
+
+
 def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
     node.needs = {"nginx": ["acl"]}
     node.monday("openssl")
