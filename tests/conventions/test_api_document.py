@@ -17,7 +17,7 @@ VERBS = re.compile(
     "acknowledge|append|cancel|create|delete|download|endorse|enroll|export|fail|find|get|ingest|list|login|logout|move"
     "|open|preview|refresh|release|remove|rename|renew|report|resume|retire|revoke|set|sign|stream|subscribe|update"
     "|approve|upload|validate|abort|add|change|clear|generate|halt|issue|pause|plan|replace|retry|run|search|send"
-    "|skip|toggle|confirm|end|recover|mute|unmute|continue|roll|exclude|include|restore|mark"
+    "|skip|toggle|confirm|end|recover|mute|unmute|continue|roll|exclude|include|restore|mark|answer"
 )
 
 

@@ -25,7 +25,7 @@ COMMANDS = {
 
 def mistake(line: str) -> str:
     """Return what is wrong with a command line; empty if nothing is."""
-    line = re.sub(r" (#|\||>) .*|(?<=^nanny-ops) --(team|ca-file) \S+", "", " ".join(line.split()))
+    line = re.sub(r" '[^']*'| (#|\||>) .*|(?<=^nanny-ops) --(team|ca-file) \S+", "", " ".join(line.split()))
     program, *words = line.split()
     given = set(OPTION.findall(line)) - COMMON
     for count in range(len(words), 0, -1):

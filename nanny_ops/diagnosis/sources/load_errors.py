@@ -19,7 +19,7 @@ _ERRORS = [
     )
 ]
 #: What a logger puts before a message: fields in brackets, and nginx's process and connection.
-_PREFIX = re.compile(r"(?:\[[\w :.-]*\]:? |\d+#\d+: (?:\*\d+ )?)*")
+_PREFIX = re.compile(r"(?:\[[\w :.-]*\]:? |\d+#\d+: (?:\*\d+ )?)+")
 _OF_PROGRAM = re.compile(r"/\S+: (?:error while loading shared libraries|symbol lookup error): ")
 _PACKAGED = re.compile(r"/(?:usr/(?!local/)|lib(?:64)?/|s?bin/)")
 
