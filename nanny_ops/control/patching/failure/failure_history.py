@@ -561,7 +561,8 @@ def _after_harmless(
         return replace(new, damage=None)  # only an installation shows that it bears one
     installed = {(change.name, change.version) for change in changes}
     search = reading.with_current_limits(tx, status_update.place(tx, patch), old.search)
-    search = search.after_pass(installed, pending, reading.unasked(patch, report, pending))
+    unasked = reading.unasked(patch, report, pending)
+    search = search.after_pass(installed, pending, unasked, is_continued=reading.is_continued(tx, patch))
     harm = old.harm if search.blamed or search.pool or new.is_half_installed else None
     return replace(new, in_a_row=0, damage=None, harm=harm, search=search)
 

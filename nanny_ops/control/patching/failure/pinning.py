@@ -64,15 +64,29 @@ def held(tx: Tx, team_id: str, place: Place) -> list[str]:
     return _of_pinned_packages(tx, place, _held_versions(Suspects.of_team(tx, team_id), place))
 
 
+def bound_to_holds(tx: Tx, team_id: str, place: Place) -> list[str]:
+    """Return the versions whose pins end only with a hold, of the packages that have a pin on a target."""
+    return _of_pinned_packages(tx, place, _bound_to_holds(Suspects.of_team(tx, team_id), place))
+
+
 def lasting(tx: Tx, team_id: str, place: Place, now: datetime, *, with_search: bool) -> list[str]:
     """Return the versions whose pins stay on a target: the held ones, and ``with_search`` those of an open search."""
     suspects = Suspects.of_team(tx, team_id)
-    own, versions = suspects.of(place), _held_versions(suspects, place)
+    own, versions = suspects.of(place), _bound_to_holds(suspects, place)
     # With the release of its last hold, the admin has accepted the updates of the failed patch.
     is_waived = bool(own.released or own.allowed) and versions.isdisjoint(own.search.held)
     if with_search and not is_waived and now - own.placed_at < SEARCH_IDLE:
         versions |= {one for pool in own.search.pools for one in pool.versions}.difference(own.allowed, own.released)
     return _of_pinned_packages(tx, place, versions)
+
+
+def _bound_to_holds(suspects: Suspects, place: Place) -> set[Version]:
+    """Return the held versions, and the suspects whose hold has moved to them without any evidence."""
+    own = suspects.of(place)
+    held_here = _held_versions(suspects, place)
+    if held_here.isdisjoint(own.search.held):
+        return held_here
+    return held_here | set(own.search.still_suspected).difference(own.allowed)
 
 
 def _held_versions(suspects: Suspects, place: Place) -> set[Version]:

@@ -113,6 +113,35 @@ def test_guest_exclude_removes_the_pins_of_the_search_and_names_the_held_ones(fa
     assert failed.guests["shop"].pins == []
 
 
+@pytest.mark.parametrize("options", [{}, {"exclude": ["cart"]}])
+def test_a_manual_patch_that_installs_nothing_moves_no_hold(sim: PackagedFleet, options: dict[str, list[str]]) -> None:
+    shop = sim.guests["shop"]
+    shop.names_suspects, shop.needs["libssl"] = False, "cart"
+    sim.order("shop")
+    before = sim.history("shop").search
+    assert before.held == [("cart", "2")]
+    sim.order("shop", **options)
+    assert (shop.has, sim.history("shop").search) == ({"libssl": 1, "cart": 1}, before)
+    sim.run(0)
+    assert "Held versions stay pinned: cart=2." in said("guest exclude shop")
+    sim.run(600)
+    assert shop.pins == ["cart=2"]
+
+
+def test_a_scheduled_try_that_installs_nothing_keeps_the_pin_of_the_suspect(sim: PackagedFleet) -> None:
+    shop = sim.guests["shop"]
+    shop.names_suspects, shop.needs["libssl"] = False, "cart"
+    sim.schedule()
+    sim.night()
+    sim.night()
+    assert sim.history("shop").search.still_suspected == [("cart", "2")]
+    sim.run(0)
+    place = ("c", f"lxc:{sim.machines['shop'].vmid}")
+    assert sim.database.read_now(lambda tx: pinning.lasting(tx, TEAM, place, sim.now, with_search=False)) == BOTH
+    sim.call(hold_list.release, sim.suspects()["libssl"].id)
+    assert pins_after_sweep(sim) == []
+
+
 def test_an_order_of_a_user_removes_the_pins_of_an_open_search(failed: PackagedFleet) -> None:
     said("order run unpin --guest shop")
     failed.run(600)

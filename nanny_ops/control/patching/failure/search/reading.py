@@ -96,3 +96,9 @@ def unasked(patch: StoredOrder, report: PatchReport, pending: Collection[str]) -
     if not spec.run_updaters:
         left.update(filter(is_application, pending))
     return left
+
+
+def is_continued(tx: Tx, patch: StoredOrder) -> bool:
+    """Return whether a patch belongs to a rollout that continues the search by itself, as that of a schedule does."""
+    terms = terms_of(tx, patch)
+    return patch.spec.mode == "apply" and bool(patch.request_as(PatchSpec).follows or (terms and terms.continues))

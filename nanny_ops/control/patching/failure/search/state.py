@@ -109,6 +109,14 @@ class Search:
         return min(trials, key=lambda trial: trial.is_blind, default=None)
 
     @property
+    def still_suspected(self) -> list[Version]:
+        """Return the versions that are on trial only because the now held versions could not be installed alone."""
+        held = set(self.held)
+        stalled = [pool for pool in self.pools if any(held.intersection(part) for part in pool.stalled)]
+        untried = (pool.without([one for part in pool.stalled for one in part]) for pool in stalled)
+        return excepting((version for pool in untried for version in pool.versions), held)
+
+    @property
     def has_next_try(self) -> bool:
         """Return whether a try could install anything."""
         return bool(self.freed) or self.trial is not None
@@ -157,15 +165,27 @@ class Search:
         return replace(search, freed=excepting([*search.freed, *others], search.held))
 
     def after_pass(
-        self, installed: Collection[Version], pending: Collection[str], unasked: Collection[str] = ()
+        self,
+        installed: Collection[Version],
+        pending: Collection[str],
+        unasked: Collection[str] = (),
+        *,
+        is_continued: bool = True,
     ) -> Self:
         """Return the search after a patch that has done no harm.
 
         ``pending`` names the updates that are left, and ``unasked`` those of them that its order did not select.
+
+        An update that could not be installed proves nothing, so it moves no hold. Only a search that ``is_continued``
+        automatically then tries another part of the pool, because it would otherwise repeat the same try forever.
         """
         gone = [one for one in (*self.blamed, *self._pooled) if one[0] not in pending and one not in installed]
         once_proven = [one for one in excepting(self.once_proven, installed) if one[0] in pending]
-        search = replace(self, clones=None, once_proven=once_proven)._cleared(installed, unasked)
+        search = replace(self, clones=None, once_proven=once_proven)
+        if installed or is_continued:
+            search = search._cleared(installed, unasked if is_continued else pending)
+        else:
+            search = replace(search, freed=[one for one in search.freed if one[0] in pending])
         return search._withdrawing(gone)._settled(has_passed=bool(installed))
 
     def after_clone(self, installed: Pool, *, has_broken: bool) -> Self:

@@ -174,3 +174,10 @@ def test_a_proven_version_that_is_released_and_fails_again_keeps_its_proof() -> 
     failed = Pool(sources=[bad]).led_by(bad, "strong")
     assert released.after_failure(failed).proven == bad
     assert released.after_pass(bad, pending=()).after_failure(failed).proven == []
+
+
+def test_an_update_that_a_manual_patch_cannot_install_moves_no_hold() -> None:
+    app, other, library, tool = updates(4)
+    search = Search().after_failure(Pool(sources=[[app], [other], [library], [tool]]))
+    search = search.after_pass([tool], {app[0], other[0], library[0]}, is_continued=False)
+    assert search.held == [app, other]
