@@ -70,20 +70,30 @@ conflicting_updates() {
         END { printf "%s", (likely != "" ? likely : others) }
     ' "$trial/parts/$downgrade_pins" "$trial/unpinned-plain" "$trial/plain" "$trial/full"
 }
+# Set $lost to the packages that a full upgrade removes only because of the given pins.
+find_lost() {
+    lost=''
+    try_pins full "$1" dist-upgrade || return
+    grep -q '^Remv ' "$trial/full" || return 0
+    [ -f "$trial/unpinned" ] || try_pins unpinned '' dist-upgrade # a simulation that fails here removes nothing
+    lost=$(awk '$1 != "Remv" { next } FILENAME == ARGV[1] { anyway[$2] = 1; next }
+        !($2 in anyway) { printf "%s%s", (count++ ? "," : ""), $2 }' "$trial/unpinned" "$trial/full")
+}
+# Copy the administrator's preferences for the simulations.
+prepare_trial() {
+    trial=$work/pin-trial
+    rm -rf "$trial" && mkdir -p "$trial/parts" || return
+    [ ! -d "$preference_parts" ] ||
+        find "$preference_parts/" -maxdepth 1 ! -type d ! -name "$downgrade_pins*" -exec ln -s {} "$trial/parts/" \; || :
+}
 # Set $pins to $requested and its protective pins. On failure, $lost has the packages that a full upgrade would still
 # remove; $lost is empty if apt cannot simulate the upgrade.
 add_protective_pins() {
-    pins=$requested lost=''
+    pins=$requested
     for _ in 1 2 3 4 5 6; do # an older update can take the place of a pinned update
-        try_pins full "$pins" dist-upgrade || return
-        grep -q '^Remv ' "$trial/full" || return 0
-        if [ ! -f "$trial/unpinned" ]; then # a simulation that fails here removes nothing
-            try_pins unpinned '' dist-upgrade
-            try_pins unpinned-plain '' --with-new-pkgs upgrade
-        fi
-        lost=$(awk '$1 != "Remv" { next } FILENAME == ARGV[1] { anyway[$2] = 1; next }
-            !($2 in anyway) { printf "%s%s", (count++ ? "," : ""), $2 }' "$trial/unpinned" "$trial/full") || return
+        find_lost "$pins" || return
         [ -n "$lost" ] || return 0
+        [ -f "$trial/unpinned-plain" ] || try_pins unpinned-plain '' --with-new-pkgs upgrade
         try_pins plain "$pins" --with-new-pkgs upgrade && more=$(conflicting_updates) && [ -n "$more" ] || return
         pins=$(printf '%s\n' "$pins" "$more")
     done
@@ -104,13 +114,9 @@ To keep the system's own updates from installing these versions, use 'apt-mark h
 # Write the pins on stdin so that a full upgrade removes nothing that it would keep without them. The simulations use a
 # copy of the preferences, so the system never has a dangerous pin. The old protective pins stay if nothing can be checked.
 write_safe_pins() (
-    given=$(cat) trial=$work/pin-trial
+    given=$(cat)
     requested=$(printf '%s\n' "$given" | awk 'NF == 2' | sort -u)
-    if [ -n "$requested" ]; then
-        rm -rf "$trial" && mkdir -p "$trial/parts" || exit
-        [ ! -d "$preference_parts" ] ||
-            find "$preference_parts/" -maxdepth 1 ! -type d ! -name "$downgrade_pins*" -exec ln -s {} "$trial/parts/" \;
-    fi
+    [ -z "$requested" ] || prepare_trial || exit
     while [ -n "$requested" ] && ! add_protective_pins; do
         if [ -z "$lost" ]; then unchecked="'apt-get -s dist-upgrade' fails"; break; fi
         drop_dangerous_pins
@@ -236,12 +242,24 @@ drop_outdated_pins() {
         if [ -n "$present" ] && "$dpkg" --compare-versions "$present" lt "$version"; then echo "$name $version $protects"; fi
     done | sed 's/ $//' | write_safe_pins || warn_of_pins
 }
+# A dry run writes no protective pin, so it warns of a conflicting update that was published after the last write.
+warn_of_removals() (
+    refreshed=$work/plain.conf # the dry run's own indexes
+    if ! prepare_trial || ! find_lost "$(read_pins)"; then
+        pin_warning "The apt pins were not checked for package removals, because 'apt-get -s dist-upgrade' fails."
+    elif [ -n "$lost" ]; then
+        lost=$(echo "$lost" | sed 's/,/, /g')
+        caution pin_removes "$lost" '' "'apt-get dist-upgrade' would remove $lost, because a new update conflicts with \
+the apt pins of nanny-ops. Run 'nanny-ops patch' for this machine first; the patch pins that update too."
+    fi
+)
 # Report the pins; after a patch also the updates of each package that had several, for the versions between.
 report_pins() {
     $dry_run || awk -F '\t' -v OFS='\t' 'NR == FNR { count[$1]++; next } count[$1] > 1 { print $1, $3 }
     ' "$work/versions" "$work/versions" | notes offered name version
     [ -f "$preference_parts/$downgrade_pins" ] || return 0
     drop_outdated_pins
+    ! $dry_run || warn_of_removals
     note pin_file
     effective_pins | tr ' ' '\t' | notes pinned name version
 }

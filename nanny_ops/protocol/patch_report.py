@@ -91,6 +91,8 @@ REPLACEMENT_LEFT = "replacement_left"
 NEXT_BOOT = "next_boot"
 #: The code for a pin that keeps the newest installed kernel from starting.
 KERNEL_PINNED = "kernel_pinned"
+#: The code for packages that a full upgrade would remove because of our apt pins; only a dry run reports it.
+PIN_REMOVES = "pin_removes"
 #: The code for files that were changed on the target, and that an update replaces.
 OVERWRITTEN = "overwritten"
 #: The code for packages whose previous versions are not saved; after a dry run, for those that would not be.
@@ -110,7 +112,8 @@ class Caution:
     #: repository_missing; left_for_node (packages are kept back, since they would not work on the node); node_mismatch
     #: (they may not); driver_update (a node's driver, which containers must match); major_version; overwritten;
     #: next_boot; kernel_pinned; not_saved; replacement_left; release_blocked; old_kernels; automatic_updates;
-    #: not_checked; already_failed; refresh_hook; or other_release (a source of another release, which is not used).
+    #: not_checked; already_failed; refresh_hook; pin_removes; or other_release (a source of another release, which is
+    #: not used).
     code: Word
     #: What it is about, such as ``Proxmox VE``, ``Node.js 22`` or some files.
     subject: Name = ""

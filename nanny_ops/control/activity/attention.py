@@ -103,6 +103,7 @@ def list_items(fleet: Overview, guests: GuestCounts, most: int = MAX_SHOWN) -> l
         ("cves", _urgent_cves(fleet.cves)),
         ("security updates", _security_updates(fleet, guests)),
         ("repositories", _source_faults(fleet, looked_after)),
+        ("patches", _dangerous_pins(fleet)),
         ("schedules", _doubtful_work(fleet)),
         ("storage", _node_warnings(fleet)),
         ("findings", _findings(fleet)),
@@ -302,6 +303,12 @@ def _with_next_run(fleet: Overview, item: Item, machines: Mapping[str, Assessmen
     if all(key in fleet.due_soon and key not in troubled and not status.left for key, status in machines.items()):
         return replace(item, tone="warn", detail=f"{item.detail} A run is scheduled within a week.".strip())
     return item
+
+
+def _dangerous_pins(fleet: Overview) -> Iterator[Item]:
+    items = [Item("warn", "/console/holds", one.title, one.advice) for one in fleet.pin_warnings]
+    yield from items[:FIRST_FEW]
+    yield from _more(items, "warn", "/console/holds", "hosts and guests where a full upgrade would remove packages")
 
 
 def _source_faults(fleet: Overview, guests: GuestCounts) -> Iterator[Item]:

@@ -32,7 +32,8 @@ from nanny_ops.control.orders.capacity import bounds_of
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching import repair_wait
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import story
+from nanny_ops.control.patching.failure import dangerous_pins, story
+from nanny_ops.control.patching.failure.dangerous_pins import DangerousPins
 from nanny_ops.control.rollouts import halt as rollout_halt
 from nanny_ops.control.rollouts import view as rollout_view
 from nanny_ops.control.rollouts.store import rollout_store
@@ -112,6 +113,7 @@ class Overview:
     #: By the name of a machine, what its last regression check could not read.
     unread: dict[str, str]
     weak_symptoms: list[str]
+    pin_warnings: list[DangerousPins]
 
     @property
     def broken(self) -> list[State]:
@@ -173,6 +175,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         unpatched=unpatched,
         unread=story.unread(tx, person.teams),
         weak_symptoms=story.weak_symptoms(tx, person.teams),
+        pin_warnings=dangerous_pins.of_teams(tx, person.teams),
         due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),
     )
 

@@ -34,6 +34,7 @@ from nanny_ops.protocol.patch_report import (
     LEFT_FOR_NODE,
     NEXT_BOOT,
     NOT_CHECKED,
+    PIN_REMOVES,
     REPLACEMENT_LEFT,
     SOURCE_FAULTS,
     PatchReport,
@@ -50,7 +51,7 @@ UNLISTED = (Outcome.TIMED_OUT, Outcome.UNKNOWN, Outcome.CANCELLED, Outcome.TARGE
 MAX_ITEMS, MAX_TEXT = 100, 300
 #: The codes of the warnings that still hold after a patch, and of those that are stored otherwise or not at all.
 _LASTING_CAUTIONS = (LEFT_FOR_NODE, REPLACEMENT_LEFT, AUTOMATIC_UPDATES, NOT_CHECKED)
-_OTHER_CAUTIONS = (*SOURCE_FAULTS, NEXT_BOOT, KERNEL_PINNED, "old_kernels")
+_OTHER_CAUTIONS = (*SOURCE_FAULTS, NEXT_BOOT, KERNEL_PINNED, PIN_REMOVES, "old_kernels")
 
 
 def remember(

@@ -13,7 +13,7 @@ from nanny_ops.control.maintenance import guest, own_snapshots
 from nanny_ops.control.maintenance import plan as maintenance_plan
 from nanny_ops.control.maintenance import store as maintenance_store
 from nanny_ops.control.patching.chosen_holds import ChosenHolds
-from nanny_ops.control.patching.failure import held_versions, pinned_fixes
+from nanny_ops.control.patching.failure import dangerous_pins, held_versions, pinned_fixes
 from nanny_ops.control.reports import (
     applications,
     arrears,
@@ -447,11 +447,14 @@ def _outside(targets: Sequence[ReportTarget], status: Status, holds: ChosenHolds
 
 
 def _pinned(tx: Tx, team_id: str) -> list[ReportItem]:
-    """Return an item for each set of pinned security updates; targets with the same pins share one."""
+    """Return an item for each target with dangerous pins, and for each set of pinned security updates."""
     groups: dict[str, list[pinned_fixes.PinnedFixes]] = {}
     for one in pinned_fixes.of_team(tx, team_id):
         groups.setdefault(held_versions.describe(one.versions), []).append(one)
-    items = []
+    items = [
+        ReportItem(name=one.title, tone="warn", lines=[one.advice], path=held_back.HOLDS)
+        for one in dangerous_pins.of_teams(tx, [team_id])
+    ]
     for updates, group in groups.items():
         name = pinned_fixes.fact(first_of([one.target.name for one in group], NAMED), updates)
         items.append(ReportItem(name=name, tone="warn", lines=[group[0].remedy], path=held_back.HOLDS))

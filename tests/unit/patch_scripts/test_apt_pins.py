@@ -30,6 +30,7 @@ ALL_OF_SAMBA = ["libldb=2:2.1+samba4.2", "samba=2:4.2", "samba-modules=2:4.2"]
 #: apt prefers the update of an important package to keeping an optional package.
 LIBRARY = "lib 1; Priority: required"
 CONFLICT = "lib 2; Priority: required; Breaks: app (<< 2)"
+DRY_RUN = "dry_run=true; : >plain.conf"
 #: For each case: the installed packages, the offered packages, the requested pin, and all resulting pins.
 CASES = {
     "one source with two version numbers": (SAMBA, NEW_SAMBA, "samba=2:4.2", ALL_OF_SAMBA),
@@ -232,9 +233,24 @@ def test_the_next_patch_pins_a_conflicting_update_that_is_offered_later(shop: Gu
     shop.offer("app 2")
     assert shop.pin("app=2") == ["app=2"]
     shop.offer("app 2", security=[CONFLICT])
-    assert shop.end_patch("dry_run=true") == ["app=2"]
+    assert shop.end_patch(DRY_RUN) == ["app=2"]
     assert shop.end_patch() == ["app=2", "lib=2"]
     assert (shop.full_upgrade(), len(shop.warnings)) == ([], 1)
+
+
+def test_a_dry_run_warns_of_a_removal_that_only_its_own_indexes_show(shop: Guest) -> None:
+    shop.offer("app 2")
+    shop.pin("app=2")
+    written = shop.file.read_text()
+    assert (shop.end_patch(DRY_RUN), shop.warnings) == (["app=2"], [])
+    shop.offer("app 2", security=[CONFLICT], refresh=False)
+    own_indexes = (
+        'mkdir -p fresh/partial; echo "Dir::State::lists \\"$work/fresh\\";" >plain.conf; '
+        "apt-get -c plain.conf update >/dev/null 2>&1"
+    )
+    shop.end_patch(f"{DRY_RUN}; {own_indexes}")
+    assert [text.partition(", because")[0] for text in shop.warnings] == ["'apt-get dist-upgrade' would remove app"]
+    assert shop.file.read_text() == written
 
 
 def test_a_downgrade_ends_with_protective_pins(shop: Guest) -> None:

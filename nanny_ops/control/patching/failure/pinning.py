@@ -16,7 +16,7 @@ from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import pin_store
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.protocol.package_name import is_for_package_manager
-from nanny_ops.protocol.patch_report import PatchReport
+from nanny_ops.protocol.patch_report import PIN_REMOVES, PatchReport
 from nanny_ops.protocol.pins import MAX_PINS, as_pin, is_exact
 
 ONLY_OURS = "The hold binds only nanny-ops, not the system's own updates."
@@ -35,6 +35,8 @@ class Pins:
     settled: list[str] | None = None
     #: When their removal was ordered, until that has succeeded.
     removal_at: datetime | None = None
+    #: The packages that a full upgrade would remove because of these pins, as the last dry run has listed them.
+    endangered: str = ""
 
     def outlast(self, lasting: Collection[str]) -> bool:
         """Return whether a removal that keeps only the ``lasting`` versions may change the pins.
@@ -136,7 +138,9 @@ def remember(tx: Tx, place: Place, spec: PatchSpec, report: PatchReport | None) 
         settled = {pin for pin in spec.pins_on_node if pin.split("=")[0] in names} | own
         pins = replace(pins, ordered=spec.pins or None, settled=sorted(settled))
     elif pins.seen == before.seen:
-        return
+        pins = before
+    if not report.rolled_back:
+        pins = replace(pins, endangered=", ".join(caution.subject for caution in report.cautions_of(PIN_REMOVES)))
     store(tx, place, pins)
 
 

@@ -1,5 +1,6 @@
 """Each way in which a pin ends without a patch, and each place that reports a pinned security update."""
 
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
@@ -22,10 +23,12 @@ from nanny_ops.control.notifications import event_text
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import unpin
 from nanny_ops.control.patching.failure import pinning
+from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import hold_list
 from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch import PatchRequest
+from nanny_ops.protocol.patch_report import PIN_REMOVES, Caution, PatchReport
 from nanny_ops.protocol.pins import PIN_FILE
 from nanny_ops.protocol.report import as_text
 from tests.fakes.packaged_fleet import PackagedFleet
@@ -244,6 +247,24 @@ def test_each_run_report_names_a_pinned_security_update_of_an_excluded_guest(fai
             text = " ".join(as_text(sections, "").split())
             assert FIX in text
             assert f"delete {PIN_FILE}" in text
+
+
+def test_status_and_the_run_report_warn_of_a_removal_until_the_next_patch(failed: PackagedFleet) -> None:
+    place = ("c", f"lxc:{failed.machines['shop'].vmid}")
+    check = replace(failed.jobs[-1].order.request_as(PatchSpec), mode="dry-run")
+    found = PatchReport(pins=BOTH, cautions=[Caution(code=PIN_REMOVES, subject="cart")])
+    warning = "shop: 'apt-get dist-upgrade' would remove cart"
+    failed.database.write_now(lambda tx: pinning.remember(tx, place, check, found))
+    with order.connect() as client:
+        assert warning in [item.title for item in client.overview().attention]
+    failed.report("shop", status="stopped")  # the run does not patch it
+    failed.schedule()
+    failed.run(6 * 3600)
+    assert warning in failed.morning_report()
+    assert "To pin that update too, run 'nanny-ops patch 100'." in failed.morning_report()
+    failed.report("shop", status="running")
+    failed.order("shop")
+    assert warning not in failed.morning_report()
 
 
 def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(sim: PackagedFleet) -> None:
