@@ -1,6 +1,6 @@
 """What a message says of a fleet event: a title with what has happened, lines for people, and a page."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import tzinfo
 from typing import Any, NamedTuple
@@ -140,6 +140,8 @@ class Text(NamedTuple):
     path: str
     #: The number of first lines that say what a patch broke.
     headlines: int = 0
+    #: Those of the lines that name pinned security updates; a combined message keeps them.
+    pinned: Sequence[str] = ()
 
 
 def describe(tx: Tx, team_id: str, record: Record) -> Text:
@@ -163,7 +165,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
             happened = _with_condition(tx, happened, status_update.place(tx, patch))
             lines = [told.next_step, *lines] if patch.outcome in GOOD else [told.next_step]
     first += explanation.lines(tx, patch.id) if patch else []
-    lines += _pinned_by(tx, record) if kind in ("patch.ended", "rollback.ended") else []
+    lines += (pinned := _pinned_by(tx, record) if kind in ("patch.ended", "rollback.ended") else [])
     if "used" in detail:
         lines.append(f"{units.share(detail['used'], detail['total'])} of {units.size(detail['total'])} are used.")
     if detail.get("planned"):
@@ -182,7 +184,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
     ]
     guest = report_store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
     local = [wording.with_local_times(line, zone) for line in lines if line]
-    return Text(f"{_subject(record, guest)}: {happened}", local, _path(record), kept)
+    return Text(f"{_subject(record, guest)}: {happened}", local, _path(record), kept, pinned)
 
 
 def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text | None:
@@ -194,7 +196,8 @@ def _of_special_kind(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) 
         return _own_problems(detail)
     if kind in ("downgrade.ended", "updates.undone"):
         text = _undone(record) if kind == "updates.undone" else _downgrade(tx, record)
-        return text._replace(lines=[*text.lines, *_pinned_on(tx, team_id, record)])
+        pinned = _pinned_on(tx, team_id, record)
+        return text._replace(lines=[*text.lines, *pinned], pinned=pinned)
     if kind in (REGRESSION_FOUND, FAILURE_FOUND):
         return _late_failure(record, zone)
     if detail.get("by_hand"):
@@ -298,12 +301,14 @@ def _by_hand(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text:
     failed = [target for target in targets if rollout_verdict.of(target).tone == "bad"]
     if not failed:
         return Text(f"{record['name']}: patch {_words(record['kind'].partition('.')[2])}", [], _path(record))
-    lines = []
+    lines, pinned = [], []
     for target in failed:
         verdict = rollout_verdict.of(target)
         patch = order_store.find(tx, target.orders.patch)
         told = patch_story.of_any(tx, patch, verdict, target.target).lines()
-        told += filter(None, [pinned_fixes.describe(tx, team_id, target.place)])
+        if fixes := pinned_fixes.describe(tx, team_id, target.place):
+            told.append(fixes)
+            pinned.append(fixes)
         lines += [f"{target.name}: {told[0]}", *told[1:]] if targets[1:] else told
     first = failed[0]
     happened = ENDINGS[Outcome.ROLLED_BACK] if all(one.outcome == Outcome.ROLLED_BACK for one in failed) else "failed"
@@ -311,7 +316,7 @@ def _by_hand(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text:
     if len(failed) == 1:
         title = _with_condition(tx, title, first.place)
     path = f"/console/orders/{first.orders.patch}" if first.orders.patch else _path(record)
-    return Text(title, [wording.with_local_times(line, zone) for line in lines if line], path)
+    return Text(title, [wording.with_local_times(line, zone) for line in lines if line], path, pinned=pinned)
 
 
 def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:

@@ -47,9 +47,11 @@ def of_event(tx: Tx, event: Event, record: rule.Record, address: str) -> Message
     text = event_text.describe(tx, event.team_id, record)
     severity = rule.severity(record)
     limit = wording.LONG_LINE if text.headlines or severity == "failure" else wording.LINE
-    lines = [wording.line(line, limit) for line in text.lines if line]
+    lines = [wording.line(line, wording.LONG_LINE if line in text.pinned else limit) for line in text.lines if line]
     made = _message(event.kind, record["at"], severity, text.title, lines)
-    gist = "\n".join(made.body.splitlines()[: text.headlines])
+    kept = made.body.splitlines()[: text.headlines or bool(text.pinned)]
+    pinned = (wording.line(line, wording.LONG_LINE) for line in text.pinned)
+    gist = "\n".join([*kept, *(line for line in pinned if line not in kept)])
     return replace(made, url=address + text.path, gist=gist, data={"seq": event.seq, **record})
 
 

@@ -19,7 +19,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
-from nanny_ops.control.notifications import event_text
+from nanny_ops.control.notifications import event_text, message
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import unpin
 from nanny_ops.control.patching.failure import pinning
@@ -234,6 +234,25 @@ def test_the_result_and_the_message_of_a_rollback_name_a_pinned_security_update(
     assert expected in messages(sim, "updates.undone")
     assert expected in messages(sim, "rollback.ended")
     assert pins_after_sweep(sim) == BOTH
+
+
+@pytest.mark.parametrize("kind", ["patch.ended", "rollback.ended", "updates.undone"])
+def test_a_combined_message_names_a_pinned_security_update(sim: PackagedFleet, kind: str) -> None:
+    if kind != "patch.ended":
+        sim.guests["shop"].broken_by.clear()
+    sim.order("shop")
+    if kind != "patch.ended":
+        sim.roll_back("shop")
+
+    def read(tx: Tx) -> list[message.Message]:
+        events = event_store.after(tx, 0, 1000, fleet_events.subject(TEAM))
+        found = [(event, event.payload["record"]) for event in events]
+        return [message.of_event(tx, event, record, "") for event, record in found if record["kind"] == kind]
+
+    (single,) = sim.database.read_now(read)
+    body = message.combine([single, message.sample("mail", sim.now)]).body
+    assert body.count(FIX) == 1
+    assert single.body.splitlines()[0] in body
 
 
 def test_each_run_report_names_a_pinned_security_update_of_an_excluded_guest(failed: PackagedFleet) -> None:
