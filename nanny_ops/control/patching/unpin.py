@@ -60,9 +60,11 @@ class UnpinKind(OrderKind[UnpinRequest, OrderResult, Order]):
     uncancellable = "The pins are already being removed."
 
     def draft(self, tx: Tx, person: Person, agent: Agent, request: UnpinRequest, now: datetime) -> Draft:
-        """Check the agent and its policy. Raises Conflict, NotFound, ValidationFailed."""
+        """Check the agent, its policy and the guest. Raises Conflict, NotFound, ValidationFailed."""
         target = order_target.find(tx, agent, request.vmid)
         _require_allowed(tx, agent, target.vmid, now)
+        if (guest := target.guest) is not None and guest.status == "stopped" and not guest.unknown_since:
+            raise Conflict(f"{guest.name} is stopped, so its pins cannot be removed. Start the guest, and try again.")
         place = (agent.cluster_pk or agent.id, patch_status_store.target_key(agent.id, target.name))
         is_searching = person.id == AUTHOR and left_alone.exclusion_of(target.guest, now) is None
         keep = pinning.lasting(tx, agent.team_id, place, now, with_search=is_searching)

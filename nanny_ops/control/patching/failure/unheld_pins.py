@@ -68,7 +68,7 @@ def _remedy(tx: Tx, team_id: str, target: Candidate) -> str:
     if target.agent is None or UNPIN not in target.agent.features:
         return f"To remove the pins from {target.name}, run 'nanny-ops patch {named}', or delete {PIN_FILE} there."
     where = f"--guest {named}" if target.guest else target.name
-    return f"To remove the pins without a hold from {target.name} now, run 'nanny-ops order run unpin {where}'."
+    return f"To remove the pins without a hold from {target.name} now, run 'nanny-ops order run unpin {where} --watch'."
 
 
 def _packages(tx: Tx, team_id: str) -> dict[Place, list[str]]:

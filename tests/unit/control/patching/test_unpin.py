@@ -25,6 +25,7 @@ from nanny_ops.control.patching import unpin
 from nanny_ops.control.patching.failure import pinning
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import hold_list
+from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch import PatchRequest
@@ -151,6 +152,12 @@ def test_an_order_of_a_user_removes_the_pins_of_an_open_search(failed: PackagedF
     assert failed.guests["shop"].pins == ["cart=2"]
 
 
+def test_an_order_for_a_stopped_guest_is_refused_at_once(failed: PackagedFleet) -> None:
+    failed.report("shop", status="stopped")
+    with pytest.raises(Conflict, match="shop is stopped"):
+        said("order run unpin --guest shop --watch")
+
+
 def test_pins_on_a_copy_without_a_search_or_hold_are_removed(sim: PackagedFleet) -> None:
     sim.guests["shop"].pins = ["libssl=2"]
     sim.check()
@@ -220,6 +227,7 @@ def test_the_result_and_the_message_of_a_patch_name_a_pinned_security_update(
     assert FIX in " ".join(capsys.readouterr().out.split())
     assert FIX in said(f"patch show {key}")
     assert f"{FIX}. To remove the pins without a hold" in messages(failed, "patch.ended")
+    assert "'nanny-ops order run unpin --guest 100 --watch'" in messages(failed, "patch.ended")
     said("order run unpin --guest shop")
     failed.run(600)
     assert FIX not in said(f"patch show {key}")
