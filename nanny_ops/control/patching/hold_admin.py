@@ -16,6 +16,7 @@ from nanny_ops.control.fleet import selection_warning
 from nanny_ops.control.fleet.store import proxmox_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import hold, package_pattern
+from nanny_ops.control.patching.failure import unheld_pins
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.patching.store import hold_store, package_store
 from nanny_ops.control.patching.store.hold_store import HeldPackage
@@ -89,6 +90,8 @@ def visible(tx: Tx, person: Person, key: str) -> HeldPackage:
 
 def _pin_hint(tx: Tx, person: Person, name: str) -> str:
     """Return a further sentence if a package manager keeps this package back."""
+    if own_pins := unheld_pins.of_package(tx, person.teams, name):
+        return f" {unheld_pins.describe(own_pins)}"
     wanted = package_store.PackageFilter(pending=True, left_because=BY_PACKAGE_MANAGER)
     rows = [row for row in package_store.list_targets(tx, person.teams, wanted) if row.name == name]
     if not rows:

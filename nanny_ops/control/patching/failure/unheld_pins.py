@@ -36,6 +36,16 @@ def of_teams(tx: Tx, teams: Collection[str]) -> list[UnheldPins]:
     return [one for team_id in teams for one in _of_team(tx, team_id)]
 
 
+def of_package(tx: Tx, teams: Collection[str], name: str) -> list[UnheldPins]:
+    """Return the targets on which a package is pinned, for a caller that has found no hold of that package."""
+    return [
+        UnheldPins(target, [name], _remedy(tx, team_id, target))
+        for team_id in teams
+        for target in targets_with_pins(tx, team_id)
+        if any(pin.partition("=")[0] == name for pin in pinning.at(tx, target.place).seen)
+    ]
+
+
 def describe(found: Sequence[UnheldPins]) -> str:
     """Return the sentences on these pins and their end; empty without any."""
     if not found:

@@ -25,7 +25,7 @@ from nanny_ops.control.patching import unpin
 from nanny_ops.control.patching.failure import pinning
 from nanny_ops.control.patching.spec import PatchSpec
 from nanny_ops.control.schedules import hold_list
-from nanny_ops.errors import Conflict
+from nanny_ops.errors import Conflict, NotFound
 from nanny_ops.protocol.agents.feature import UNPIN
 from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.patch import PatchRequest
@@ -156,6 +156,12 @@ def test_an_order_for_a_stopped_guest_is_refused_at_once(failed: PackagedFleet) 
     failed.report("shop", status="stopped")
     with pytest.raises(Conflict, match="shop is stopped"):
         said("order run unpin --guest shop --watch")
+
+
+def test_hold_remove_of_a_package_that_is_only_pinned_says_how_to_remove_the_pin(failed: PackagedFleet) -> None:
+    with pytest.raises(NotFound, match=r"Still pinned on shop .*: libssl\. .*order run unpin --guest 100"):
+        said("hold remove libssl")
+    assert failed.guests["shop"].pins == BOTH
 
 
 def test_pins_on_a_copy_without_a_search_or_hold_are_removed(sim: PackagedFleet) -> None:

@@ -81,7 +81,15 @@ TASKS = (
     Task("test-mail testmail test-email sendmail", {"send a test message": "notification test NAME"}, marks="test"),
     Task("excluded exclusion ignored skipped held showhold frozen pinned", _SHOW_EXCLUDED, marks="status hold"),
     Task("exclude ignore blacklist + list ls show", _SHOW_EXCLUDED, marks="status"),
-    Task("unhold unpin unfreeze unlock unexclude unignore unmask include reinclude", _RELEASE, marks="remove include"),
+    Task(
+        "unpin",
+        {
+            "release a held package, with its apt pin": "hold remove PACKAGE",
+            "remove the apt pins without a hold from a guest": "order run unpin --guest GUEST --watch",
+        },
+        marks="remove run",
+    ),
+    Task("unhold unfreeze unlock unexclude unignore unmask include reinclude", _RELEASE, marks="remove include"),
     Task(f"exclude ignore blacklist + {_END} {_UNDO}", _RELEASE, marks="include"),
     Task(f"{_GUEST} + enable resume unpause", _RELEASE, marks="include"),
     Task(

@@ -95,7 +95,7 @@ COMMANDS = _table(
         "log logs": "patch log",
         "history": "patch list",
         "restart": "reboot",
-        "unhold unpin unfreeze": "hold remove",
+        "unhold unfreeze": "hold remove",
         "exclude": "guest exclude",
         "include unexclude": "guest include",
         "maintenance drain": "node patch",

@@ -17,6 +17,8 @@ __all__ = ["run"]
     [
         ("list guests", "'nanny-ops guest list'"),
         ("vms", "'nanny-ops guest list'"),
+        ("unpin web1", "'nanny-ops order run unpin --guest GUEST --watch'"),
+        ("hold unpin nginx", "'nanny-ops hold remove nginx'"),
         ("web1 patch", "'nanny-ops patch web1'"),
         ("update web1", "'nanny-ops patch web1'"),
         ("upgrade all", "'nanny-ops patch --all'"),
