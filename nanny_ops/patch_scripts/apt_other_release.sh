@@ -176,7 +176,7 @@ report_later_sources() {
     other_releases=$(cut -f 4 "$work/reported-later" | sort -u | join ', ')
     own=$(own_release)
     begun=$(cut -f 6 "$work/reported-later" | grep -m 1 .)
-    text="Nothing is installed from these sources of $other_releases: $(name_later_sources)."
+    text="Nothing is installed from these sources: $(name_later_sources)."
     if [ -z "$begun" ]; then
         text="This system runs ${own:=an earlier release}, and a patch does not upgrade it to another release. $text"
         text="$text To stay on $own, change these suites back to $own, or disable the sources. To upgrade, $(how_to_upgrade)."

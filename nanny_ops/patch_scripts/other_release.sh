@@ -7,8 +7,8 @@ report_other_releases() { # installed release
     [ -s "$work/other-sources" ] || return 0
     other_releases=$(cut -f 2 "$work/other-sources" | sort -u | awk '{ printf "%srelease %s", (NR > 1 ? ", " : ""), $0 }')
     sources=$(awk -F '\t' 'NR <= 5 { printf "%s%s", (NR > 1 ? "; " : ""), $1 } END { if (NR > 5) printf "; and %d more", NR - 5 }' "$work/other-sources")
-    text="This system runs $(release NAME | grep . || release ID) $1, and a patch does not move it to another release."
-    text="$text Nothing is installed from these sources of $other_releases: $sources."
+    text="This system runs $(release NAME | grep . || release ID) $1, and a patch does not move it to $other_releases."
+    text="$text Nothing is installed from these sources: $sources."
     text="$text To stay on $1, change these sources back to $1, or disable them."
     caution other_release "$other_releases" '' "$text To upgrade, follow the release notes of the distribution."
 }

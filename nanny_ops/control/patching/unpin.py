@@ -135,7 +135,8 @@ def remove_now(tx: Tx, team_id: str, places: Collection[Place], now: datetime) -
     for obstacle, names in staying.items():
         sentences.append(f"The apt pins that have ended stay on {join_names(names)} for now. {obstacle}")
     if staying:
-        sentences.append(f"The next patch removes them. To remove all pins by hand, delete {PIN_FILE} there.")
+        sentences.append("nanny-ops removes these pins automatically as soon as that is possible.")
+        sentences.append(f"To remove all pins by hand, delete {PIN_FILE} there.")
     return " ".join(sentences)
 
 

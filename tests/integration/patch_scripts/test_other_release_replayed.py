@@ -70,8 +70,8 @@ def test_apk_uses_no_repository_of_a_later_release_and_reports_each(tmp_path: Pa
     assert (done.exit_code, used) == (0, [OWN, VENDOR]), done.stderr
     sources = "; ".join(f"{url} in /etc/apk/repositories" for url in (EDGE, TESTING, COMMUNITY, LATEST, PRIVATE))
     assert other_release(done) == (
-        "This system runs Alpine Linux 3.20, and a patch does not move it to another release. Nothing is installed"
-        f" from these sources of release 3.21, release edge: {sources}. To stay on 3.20, change these sources back to"
+        "This system runs Alpine Linux 3.20, and a patch does not move it to release 3.21, release edge. Nothing is"
+        f" installed from these sources: {sources}. To stay on 3.20, change these sources back to"
         " 3.20, or disable them. To upgrade, follow the release notes of the distribution."
     )
 
@@ -95,7 +95,7 @@ def test_apk_gives_no_warning_if_the_release_stays(
 def test_apk_reports_an_earlier_release_if_no_repository_has_the_installed_one(tmp_path: Path) -> None:
     done, used = patch_alpine(tmp_path, "3.20.1", [EARLIER], ["busybox", "ash"])
     assert (done.exit_code, used) == (0, [])
-    assert f"release 3.19: {EARLIER} in " in other_release(done)
+    assert f"release 3.19. Nothing is installed from these sources: {EARLIER} in " in other_release(done)
 
 
 def test_apk_installs_nothing_if_the_repository_cannot_be_disabled(tmp_path: Path) -> None:
@@ -124,7 +124,7 @@ def test_yum_plans_without_the_repository_of_a_later_release(tmp_path: Path, she
     system = centos(tmp_path, "8.2-2.2004.0.1.el8", "0 two yum repolist")
     done = system.patch(shell, "yum", "--dry-run")
     assert (done.exit_code, bool(told(done)["packages"])) == (0, True), done.stderr
-    assert "sources of release 8: next. To stay on 7" in other_release(done)
+    assert "to release 8. Nothing is installed from these sources: next. To stay on 7" in other_release(done)
     assert {"--disablerepo=next" in call for call in system.calls if "--assumeno" in call} == {True}
 
 

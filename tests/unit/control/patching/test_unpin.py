@@ -193,6 +193,7 @@ def test_guest_exclude_says_why_pins_stay_and_how_to_remove_them(failed: Package
         failed.database.write_now(partial(policies.ingest, agent=agent, report=policy, now=failed.now))
     text = said("guest exclude shop")
     assert all(part in text for part in ("libssl=2", "stay on shop", obstacle, f"delete {PIN_FILE}")), text
+    assert "next patch" not in text
     assert (pins_after_sweep(failed), failed.begun("unpin")) == (BOTH, [])
 
 
