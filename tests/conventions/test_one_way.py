@@ -12,8 +12,9 @@ from tests.support.tree import PACKAGE, ROOT
 from tests.support.typed_command import typed
 
 COMMANDS = "|".join(reference_only.COMMANDS)
+#: ``order run unpin`` is the only command for its job.
 SECOND_WAYS = re.compile(
-    rf"(?:nanny-ops |['`])(?:{COMMANDS})\b|^(?:{COMMANDS}) --"
+    rf"(?:nanny-ops |['`])(?:{COMMANDS})\b(?! unpin)|^(?:{COMMANDS}) --"
     r"|--(?:vmid|lxc|exclude-vmid|exclude-name)\b|schedule (?:add|change) [^'`\n]*--name\b"
     r"|patch [^'`\n]*--preview|playbook run [^'`\n]*--check"
     r"|NANNY_OPS_(?:URL|TOKEN|CA_FILE)|NANNYAPI_URL"
