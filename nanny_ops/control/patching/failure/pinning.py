@@ -110,7 +110,7 @@ def _as_pins(versions: Iterable[Version]) -> list[str]:
 def are_due(status: Upkeep | None, spec: PatchSpec) -> bool:
     """Return whether a patch would change the pins of its target, as far as no earlier one has tried that."""
     pins = _of(status)
-    return spec.pins is not None and spec.pins not in (pins.seen, pins.ordered)
+    return spec.pins is not None and (bool(pins.endangered) or spec.pins not in (pins.seen, pins.ordered))
 
 
 def are_pinned(status: Upkeep | None, versions: Iterable[Version]) -> bool:

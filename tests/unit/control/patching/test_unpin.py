@@ -19,6 +19,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.db.tables.proxmox import guests
 from nanny_ops.control.events import fleet_events
 from nanny_ops.control.events.store import event_store
+from nanny_ops.control.fleet.store import patch_status_store
 from nanny_ops.control.notifications import event_text, message
 from nanny_ops.control.orders import order_service
 from nanny_ops.control.patching import unpin
@@ -299,6 +300,17 @@ def test_status_and_the_run_report_warn_of_a_removal_until_the_next_patch(failed
     failed.report("shop", status="running")
     failed.order("shop")
     assert warning not in failed.morning_report()
+
+
+@pytest.mark.parametrize("endangered", ["", "cart"])
+def test_a_patch_without_updates_is_due_if_the_pins_would_cause_a_removal(
+    failed: PackagedFleet, endangered: str
+) -> None:
+    place = ("c", f"lxc:{failed.machines['shop'].vmid}")
+    spec = replace(failed.jobs[-1].order.request_as(PatchSpec), pins=BOTH)
+    failed.database.write_now(lambda tx: pinning.store(tx, place, pinning.Pins(BOTH, endangered=endangered)))
+    status = failed.database.read_now(lambda tx: patch_status_store.find(tx, *place))
+    assert pinning.are_due(status, spec) == bool(endangered)
 
 
 def test_the_pin_of_a_security_update_that_is_confirmed_as_faulty_adds_no_item(sim: PackagedFleet) -> None:
