@@ -28,6 +28,8 @@ NOT_OFFERED = {
     "place release upgrade": {"start_stopped", "hooks", "bake_seconds", "expires_at", "wait_for_repair_seconds"},
     "start rollout": {"by_hand", "accept_loss"},  # no person watches a play, or judges a loss
     "plan rollout": {"by_hand", "accept_loss"},
+    "place downgrade": {"ask"},  # no person answers the questions of a search in a play
+    "plan downgrade": {"ask"},
     "place order": {"expires_at"},
     "sign script": {"algorithm"},  # there is one
     "set password": {"current"},  # of one's own account alone, which no program changes

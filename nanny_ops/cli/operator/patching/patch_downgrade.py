@@ -12,7 +12,7 @@ from nanny_ops.cli.operator.patching import patch_choice, patch_wait, search_ses
 from nanny_ops.cli.operator.support.credential import connect
 from nanny_ops.cli.operator.support.duration import duration
 from nanny_ops.cli.operator.support.hints.typed_line import TypedLine
-from nanny_ops.cli.operator.support.target import AsHost, TargetName, Yes, find_target
+from nanny_ops.cli.operator.support.target import HOST_HELP, TargetName, Yes, find_target
 from nanny_ops.cli.terminal import prompt
 from nanny_ops.cli.terminal.table import AsJson, Column, Note, age, print_lines, printable, show, show_one
 from nanny_ops.client import Client
@@ -35,18 +35,20 @@ COLUMNS: dict[str, Column] = {
 NAMED = 4
 _BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
 PACKAGES_HELP = "Packages, image:NAME, or NAME=VERSION with the version to remove. Without any, list the updates."
-PROBE_HELP = "Test with a URL, check:NAME (a script in the guest's checks.d), unit:NAME or tcp:PORT; repeatable."
-RUN_HELP = (
-    "With --search: test with a shell command on this machine. Exit code 0 means works, 125 no clear result, "
-    "other codes up to 127 still fails; higher codes cancel the search."
-)
+PROBE_HELP = "Test with a URL, check:NAME, unit:NAME or tcp:PORT."
+RUN_HELP = "Test with a local command, as 'git bisect run' does."
 VENDOR_HELP = "Include vendors' releases and Compose images, which may have migrated data."
+EXCLUDED_HELP = "Also an excluded guest."
+TIMEOUT_HELP = "Time limit for each run of the command."
+MORE = "More"
 Words = list[str] | None
-Search = Annotated[bool, typer.Option("--search", help="Find the faulty update by bisection.")]
+Search = Annotated[bool, typer.Option("--search", help="Bisect; by default the reported failure is the test.")]
 Run = Annotated[str | None, typer.Option("--run", metavar="COMMAND", help=RUN_HELP)]
 #: A search waits 30 minutes for each answer, so the command must end before that.
-RunTimeout = Annotated[int, duration("Time limit for each run of the command.", "--run-timeout", low=1, high=25 * 60)]
-Ask = Annotated[bool, typer.Option("--ask", help="With --search: test by hand, and answer after each step.")]
+RunTimeout = Annotated[int, duration(TIMEOUT_HELP, "--run-timeout", low=1, high=25 * 60, rich_help_panel=MORE)]
+IgnoreExclusion = Annotated[bool, typer.Option("--ignore-exclusion", help=EXCLUDED_HELP, rich_help_panel=MORE)]
+OfHost = Annotated[bool, typer.Option("--host", help=HOST_HELP, rich_help_panel=MORE)]
+Ask = Annotated[bool, typer.Option("--ask", help="Test by hand, and answer after each step.")]
 
 
 def downgrade(
@@ -57,17 +59,16 @@ def downgrade(
     run: Run = None,
     run_timeout: RunTimeout = 600,
     ask: Ask = False,
-    allow_vendor: Annotated[bool, typer.Option("--allow-vendor", help=VENDOR_HELP)] = False,
-    ignore_exclusion: Annotated[bool, typer.Option("--ignore-exclusion", help="Also an excluded guest.")] = False,
+    allow_vendor: Annotated[bool, typer.Option("--allow-vendor", help=VENDOR_HELP, rich_help_panel=MORE)] = False,
+    ignore_exclusion: IgnoreExclusion = False,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only say what would happen.")] = False,
-    host: AsHost = False,
+    host: OfHost = False,
     yes: Yes = False,
     as_json: AsJson = False,
 ) -> None:
     """Downgrade a recent update or search for the faulty one, and keep the data.
 
-    The command shows its plan, asks for confirmation, and waits. The exit code is 18 if the failure remains.
-    A search tests the reported failure, unless you give --probe, --run or --ask.
+    It shows its plan, asks, and waits. The exit code is 18 if the failure stays.
     """
     tester = search_tester.choose(search=search, has_probes=bool(probe), command=run, seconds=run_timeout, ask=ask)
     if ask and not (dry_run or search_tester.has_terminal()):
