@@ -12,6 +12,7 @@ from nanny_ops.lab.demo.narration import say
 from nanny_ops.lab.demo.stage import Stage
 from nanny_ops.lab.lab import Lab
 from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.logic import silence
 
 #: The contacts that are added before the night and after it; an export follows each.
 BEFORE, SINCE = ["Ada", "Ben", "Cem"], ["Dora", "Emil", "Fay"]
@@ -39,9 +40,9 @@ def play(stage: Stage, lab: Lab) -> None:
     story = _story(stage)
     say("No cause is known, so 'nanny-ops status' states the facts and offers a search:")
     say(textwrap.fill(" ".join([story.symptom, *story.notes[:1]]), WIDTH, initial_indent="  ", subsequent_indent="  "))
-    say(f"Before '{story.way_back}', the admin tests one update:")
+    say(f"The search is '{story.way_back}'. To save time, the demo names the update:")
     stage.show(f"patch downgrade mail1 {demo_contacts.NAME} --yes")
-    time.sleep(AFTER_A_CHECK)
+    time.sleep(silence.RESTART_GRACE.total_seconds())  # requests during the restarts after a downgrade do not count
     contacts = demo_contacts.export(lab)
     if contacts != BEFORE + SINCE:
         raise MachineError(f"The export on mail1 should have all contacts after the downgrade, not {contacts}.")
