@@ -136,7 +136,7 @@ class FailureHistory:
     @property
     def failures(self) -> list[KnownRegression]:
         """Return one symptom for each current failure, the most serious first."""
-        return distinct(one for one in self.regressions if one.is_current)
+        return distinct(one for one in self.regressions if one.is_current and not one.is_silent)
 
     @property
     def regression(self) -> KnownRegression | None:

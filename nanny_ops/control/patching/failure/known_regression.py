@@ -8,7 +8,7 @@ from typing import Self
 from nanny_ops.control.patching.store.offered_store import Version
 from nanny_ops.diagnosis import failure_cause
 from nanny_ops.diagnosis.failure_cause import Cause
-from nanny_ops.protocol.regression import FAILS, Regression, SuspectedUpdate
+from nanny_ops.protocol.regression import FAILS, UNUSED, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import parse_reported
 
 ERROR_LINE, CRASH, SERVICE = "error_line", "process", "service"
@@ -69,6 +69,11 @@ class KnownRegression:
     def is_current(self) -> bool:
         """Return whether it is open, not accepted, and a matter of its own."""
         return self.symptom.is_open and not self.is_accepted and not self.is_of_damage
+
+    @property
+    def is_silent(self) -> bool:
+        """Return whether it is an error line without a cause that has not occurred again since a downgrade."""
+        return self.symptom.signal == ERROR_LINE and self.symptom.state == UNUSED and not self.is_regression
 
     @property
     def needs_attention(self) -> bool:

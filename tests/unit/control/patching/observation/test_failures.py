@@ -80,3 +80,13 @@ def test_a_failure_after_the_confirmation_ends_the_hold(sim: ObservedFleet) -> N
     sim.wait(1)
     sim.sees("shop", replace(found, last_at=stamp(sim.now)))
     assert (sim.shop.words, left_by_patch(sim)) == ("has a failure", [])
+
+
+@pytest.mark.parametrize(("state", "is_listed"), [("fails", True), ("unused", False)])
+def test_an_error_line_is_not_listed_once_a_downgrade_has_silenced_it(
+    sim: ObservedFleet, state: str, is_listed: bool
+) -> None:
+    symptom = replace(sim.symptom("shop", "tool", how_ended=""), signal="error_line")
+    sim.sees("shop", symptom)
+    sim.sees("shop", replace(symptom, state=state))
+    assert (sim.shop.words == "has a failure") is is_listed
