@@ -133,10 +133,10 @@ def of(
     ``own`` are the packages of the failing program. ``others`` are updates that no patch has saved, with the reason.
     """
     status = patch_status_store.find(tx, *place)
-    if status is None or not _is_allowed(tx, status):
-        return Offer(obstacle="The policy or the agent of its node allows no downgrade and no search.")
     # A guest has chosen these names, and a next step quotes nothing that could pass for a further command.
     recent = [one for one in recent_updates.of(tx, status) if is_plain_name(one.source)]
+    if status is None or (recent and not _is_allowed(tx, status)):
+        return Offer(obstacle="The policy or the agent of its node allows no downgrade and no search.")
     left_out = {name: why for name, why in (others or {}).items() if is_plain_name(name.removeprefix(updater.PREFIX))}
     if any(is_image(one.source) for one in recent) and not _allows_images(tx, status):
         left_out |= {one.source: "the node's policy forbids that" for one in recent if is_image(one.source)}
@@ -150,7 +150,7 @@ def of(
     elif likely and not downgrade.named([*recent, *(one.update for one in record.downgraded)], likely):
         found = Offer(obstacle="nanny-ops cannot downgrade that update.")
     else:
-        found = _search(target, updates, _holds(tx, status, updates, seen_at), own, left_out)
+        found = _search(target, updates, _holds(tx, status, updates, seen_at) if updates else [], own, left_out)
         if len(updates) < len(recent):
             found = Offer(obstacle=TRIED) if found.obstacle else _joined(Offer(TRIED), found)
     if target.is_excluded and found.command:
