@@ -79,7 +79,7 @@ QUOTES = {
     "absent.service": "/srv/input/absent: No such file",
     "denied.service": "/srv/input/denied: Permission denied",
     "edited.service": "",
-    "full.service": "No space left",
+    "full.service": "space left on device",
     "peer.service": "Failed to connect",
     "GET /offer.html": "offer.html",
     "memcached.service": "",
