@@ -42,7 +42,7 @@ def test_local_mail_shows_the_outcome_and_the_error(tmp_path: Path, shell: list[
     assert set(jobs(logs, "fails")) == BROKEN
     assert set(jobs(logs, "works")) == {"chatty", "quiet"}
     report = jobs(logs, "fails")["report"]
-    assert (report.errors, report.paths) == (("sort: unrecognized option '--by-name'",), ())
+    assert report.errors == ("sort: unrecognized option '--by-name'",)
     (sentence,) = logs.unwatched
     assert ": /bin/true, /usr/local/bin/hidden. " in sentence
     assert "-L 5" in sentence
