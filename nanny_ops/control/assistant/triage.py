@@ -144,7 +144,7 @@ class _Planner:
         questions = [one for one in clauses if one.intent is None or one.intent.reply in {"", "undo"}]
         names = dict.fromkeys(name for clause in questions for name in clause.arguments.get("targets", ()))
         named = [target for name in names for target in self._view.names.get(name.lower(), ())]
-        troubled = [target.ref for target in named if self._view.story_of(target).needs_attention]
+        troubled = [target.ref for target in named if self._view.story_of(target).has_trouble]
         if troubled and all(call.tool != "failure_story" for call in self.calls):
             score = 0.9 if self.calls or self.notes else 0.6  # a model may understand the rest
             self.calls.insert(0, ToolCall(tool="failure_story", arguments={"targets": troubled}, score=score))

@@ -27,7 +27,7 @@ _UNDONE = (Outcome.ROLLED_BACK, Outcome.REHEARSAL_FAILED)
 def failure_story(view: FleetView, args: Filter) -> ToolResult:
     """Tell the symptom, the suspected update and the next step of targets that need attention after a patch."""
     targets = args.machines(view)
-    troubled = [target for target in targets if view.story_of(target).needs_attention]
+    troubled = [target for target in targets if view.story_of(target).has_trouble]
     told = []
     for target in troubled[:MAX_TOLD]:
         own = view.story_of(target)

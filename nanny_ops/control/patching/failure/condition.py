@@ -22,7 +22,7 @@ def of(own: FailureHistory) -> Condition:
     if own.regression is not None:
         return Condition(state="regressed", since=stamp(own.regression.since))
     if own.first_symptom is not None:
-        return Condition(state="works", since=stamp(own.first_symptom.since), has_failure=True)
+        return Condition(state="works", has_failure=True)
     if own.is_open and own.restored_at != EPOCH:
         return Condition(state="works", since=stamp(own.restored_at))
     return WORKS

@@ -62,6 +62,11 @@ class TargetStory:
         return self.condition.needs_attention or self.is_urgent
 
     @property
+    def has_trouble(self) -> bool:
+        """Return whether it needs attention, or has any failure after a patch."""
+        return self.needs_attention or self.condition.has_failure
+
+    @property
     def words(self) -> str:
         """Return its state for people."""
         return self.condition.words

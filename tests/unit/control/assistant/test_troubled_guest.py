@@ -5,7 +5,7 @@ import pytest
 from nanny_ops.control.assistant import tool_calls
 from nanny_ops.control.assistant.fleet_view import FleetView, Target
 from nanny_ops.control.patching.failure import story
-from nanny_ops.protocol.condition import Story
+from nanny_ops.protocol.condition import Condition, Story
 from tests.unit.control.assistant.site import Site
 
 SYMPTOM = "GET /export fails since the patch."
@@ -61,3 +61,9 @@ async def test_an_investigation_follows_the_story(site: Site, monkeypatch: pytes
     monkeypatch.setattr(tool_calls, "START_WAIT", 0)
     assert SYMPTOM in await site.answer(question)
     assert len(site.placed("investigation")) == 1
+
+
+async def test_a_failure_that_needs_no_attention_is_told_too(known: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    minor = story.TargetStory(name="web1", condition=Condition(state="works", has_failure=True), story=TROUBLED.story)
+    monkeypatch.setattr(FleetView, "story_of", lambda _, target: minor if target.name == "web1" else story.SOUND)
+    assert SYMPTOM in await known.answer("did an update break web1?")

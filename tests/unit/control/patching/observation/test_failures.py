@@ -18,6 +18,7 @@ def test_a_failure_without_evidence_names_no_cause_and_holds_nothing(sim: Observ
     sim.sees("shop", sim.symptom("shop", "tool", how_ended=""))
     shop = sim.shop
     assert (shop.condition.state, shop.words, shop.needs_attention) == ("works", "has a failure", False)
+    assert shop.condition.since is None
     assert (shop.story.cause, shop.story.notes) == ("", ["Its own package tool was updated to 2."])
     assert "shop was last patched at" in shop.story.summary
     assert shop.story.next_step.startswith("No search is possible")
