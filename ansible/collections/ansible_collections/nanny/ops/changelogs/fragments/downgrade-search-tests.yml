@@ -1,4 +1,4 @@
 ---
 minor_changes:
   - downgrade - ``search`` is a bisection, and can be combined with ``allow_vendor``.
-  - All modules with ``probes`` accept the kind ``check``, which runs a script in the target's ``/etc/nanny-ops/checks.d``.
+  - All modules with ``probes`` accept the kind ``check``, which runs a script in the target's ``checks.d``.
