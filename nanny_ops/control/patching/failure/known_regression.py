@@ -31,6 +31,8 @@ class KnownRegression:
     patched_at: datetime | None = None
     #: The packages whose downgrade has ended the symptom.
     confirmed: list[SuspectedUpdate] = field(default_factory=list)
+    #: The versions that a release before 0.9.0 held for it, because its error names one of their files.
+    named_earlier: list[Version] = field(default_factory=list)
     #: The versions of its cause that are known to be no security fixes, and those that a user has released.
     ordinary: list[Version] = field(default_factory=list)
     released: list[Version] = field(default_factory=list)
@@ -49,7 +51,8 @@ class KnownRegression:
         """Return the confirmed update, or else the update with direct evidence unless it also fails without that."""
         if self.confirmed:
             return Cause(self.confirmed, "confirmed")
-        found = failure_cause.direct(self.symptom)
+        earlier = [one for one in self.symptom.suspects if (one.name, one.version) in self.named_earlier]
+        found = failure_cause.direct(self.symptom) or (Cause(earlier, "earlier") if earlier else None)
         if found is None or all(one.is_cleared for one in found.updates):
             return None
         is_in_use = any(one.is_installed or one.still_runs for one in found.updates)

@@ -20,6 +20,7 @@ _TIME = "%Y-%m-%d %H:%M UTC"
 _EVIDENCE = {
     "crash": "The updated program crashes.",
     "start": "The updated program does not start.",
+    "earlier": "The error names a file of that update.",
     "load": "A file of that update cannot be loaded.",
     "confirmed": "An earlier downgrade of that version ended the failure.",
 }

@@ -12,8 +12,19 @@ def in_history(history: Mapping[str, Any]) -> Mapping[str, Any]:
     if all("confirmed" in known for known in history.get("regressions", ())):
         return history
     downgraded = [tuple(version) for version in history.get("downgraded", ())]
-    found = [{"confirmed": _confirmed(known["symptom"], downgraded), **known} for known in history["regressions"]]
+    found = [
+        {"confirmed": _confirmed(known["symptom"], downgraded), "named_earlier": _named(known["symptom"]), **known}
+        for known in history["regressions"]
+    ]
     return {**history, "regressions": found}
+
+
+def _named(symptom: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return the one update whose file the error of an open regression names. A cause by timing alone is dropped."""
+    if symptom.get("is_weak") or symptom.get("state") == ENDED:
+        return []
+    named = [(one["name"], one.get("version", "")) for one in symptom.get("suspects", ()) if one.get("why") == "named"]
+    return named if len({version for _, version in named}) == 1 else []
 
 
 def _confirmed(symptom: Mapping[str, Any], downgraded: list[tuple[str, ...]]) -> list[Mapping[str, Any]]:

@@ -57,3 +57,16 @@ def test_a_hold_of_an_earlier_release_stays_only_if_a_downgrade_has_confirmed_it
     known = {"symptom": symptom, "found_at": stamp(now), "last_seen_at": stamp(now), "ordinary": [["app", "2"]]}
     stored = stored_symptoms.in_history({"regressions": [known], "downgraded": downgraded})
     assert msgspec.convert(stored, FailureHistory).regressions[0].held == held
+
+
+@pytest.mark.parametrize(
+    ("why", "is_weak", "held"), [("named", False, [("till", "2")]), ("named", True, []), ("library", False, [])]
+)
+def test_a_stored_regression_keeps_its_hold_only_if_its_error_names_a_file_of_the_update(
+    why: str, is_weak: bool, held: list[tuple[str, str]]
+) -> None:
+    symptom = {"key": "k", "signal": "request", "subject": "GET /", "is_weak": is_weak}
+    symptom["suspects"] = [{"name": "till", "version": "2", "why": why}]
+    known = {"symptom": symptom, "found_at": "2027-01-03T00:00:00Z", "last_seen_at": "2027-01-03T00:00:00Z"}
+    (stored,) = stored_symptoms.in_history({"regressions": [known]})["regressions"]
+    assert msgspec.convert(stored, KnownRegression).held == held
