@@ -160,8 +160,8 @@ def notes(tx: Tx, machine: Machine, spec: DowngradeSpec, search: SearchProgress,
 
 def _test(tx: Tx, machine: Machine, spec: DowngradeSpec) -> str:
     if spec.ask:
-        minutes = trials.ANSWER_TIME // _MINUTE
-        return f"Your own test decides each step. The search waits up to {minutes} minutes for each result."
+        limit = counted(trials.ANSWER_TIME // _MINUTE, "minute")
+        return f"Your own test decides each step. The search waits up to {limit} for each result."
     if spec.probes:
         return "Your probes decide each step: the test passes if all probes pass."
     return (
