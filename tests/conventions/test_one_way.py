@@ -6,11 +6,12 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from nanny_ops.cli.operator.support.hints import reference_only
-from tests.conventions.test_one_word import COLLECTION, messages, pages
 from tests.support import cli_commands
 from tests.support.tree import PACKAGE, ROOT
 from tests.support.typed_command import typed
+from tests.support.user_texts import messages, pages
 
+COLLECTION = ROOT / "ansible/collections/ansible_collections/nanny/ops"
 COMMANDS = "|".join(reference_only.COMMANDS)
 #: ``order run unpin`` is the only command for its job.
 SECOND_WAYS = re.compile(
