@@ -3,7 +3,9 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
+from nanny_ops.protocol import result_record
 from nanny_ops.protocol.image_name import short
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.search import HeldVersion
 from nanny_ops.protocol.text.plural import first_of
 from nanny_ops.protocol.updater import spelled_out
@@ -87,6 +89,25 @@ class Story:
     way_back: str = ""
     #: Whether the summary and the next step are enough, as after a downgrade; a view may fold the rest away.
     is_brief: bool = False
+    #: The same as labelled fields. Null from a control plane before 0.9.0, and in the events that it stored.
+    record: ResultRecord | None = None
+
+    def as_record(self) -> ResultRecord:
+        """Return the record; the texts of an earlier release are sorted into its fields."""
+        if self.record is not None:
+            return self.record
+        source = f" ({self.log_source})" if self.log_source else ""
+        return result_record.of(
+            status=self.summary,
+            failure=self.symptom.splitlines(),
+            log=self.log_line and self.log_line + source,
+            cause=self.cause,
+            held=self.held_names(),
+            data_loss=self.lost_data,
+            note=self.notes,
+            planned=self.outlook,
+            action=self.next_step,
+        )
 
     def gist(self) -> str:
         """Return one sentence for a list: the symptom while that lasts, and else the summary."""

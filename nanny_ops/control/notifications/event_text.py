@@ -36,7 +36,7 @@ from nanny_ops.protocol.operation import GOOD, Outcome
 from nanny_ops.protocol.repair_wait import RepairWait
 from nanny_ops.protocol.report import guests_and_hosts
 from nanny_ops.protocol.rollout import MAX_TARGETS
-from nanny_ops.protocol.text import units
+from nanny_ops.protocol.text import local_times, units
 from nanny_ops.protocol.text.clock import parse_stamp
 from nanny_ops.protocol.text.plural import counted, with_rest
 from nanny_ops.protocol.verdict import TONES, UPGRADE_REMEDIES, TargetVerdict
@@ -183,7 +183,7 @@ def describe(tx: Tx, team_id: str, record: Record) -> Text:
         if value and name not in OMITTED and not name.endswith("_id")
     ]
     guest = report_store.guest_of(tx, detail["operation_id"]) if "operation_id" in detail else ""
-    local = [wording.with_local_times(line, zone) for line in lines if line]
+    local = [local_times.with_local_times(line, zone) for line in lines if line]
     return Text(f"{_subject(record, guest)}: {happened}", local, _path(record), kept, pinned)
 
 
@@ -316,7 +316,7 @@ def _by_hand(tx: Tx, team_id: str, record: Record, zone: tzinfo | None) -> Text:
     if len(failed) == 1:
         title = _with_condition(tx, title, first.place)
     path = f"/console/orders/{first.orders.patch}" if first.orders.patch else _path(record)
-    return Text(title, [wording.with_local_times(line, zone) for line in lines if line], path, pinned=pinned)
+    return Text(title, [local_times.with_local_times(line, zone) for line in lines if line], path, pinned=pinned)
 
 
 def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
@@ -325,7 +325,7 @@ def _repair_wait(tx: Tx, record: Record, zone: tzinfo | None) -> Text:
     lines = [*wait.failure, *wait.advice(_in_command(tx, record))]
     subject = _subject(record, report_store.guest_of(tx, detail["operation_id"]))
     title = f"{subject}: upgrade to Debian {detail['release']} failed, and waits for a repair"
-    return Text(title, [wording.with_local_times(line, zone) for line in lines], _path(record))
+    return Text(title, [local_times.with_local_times(line, zone) for line in lines], _path(record))
 
 
 def _diagnosis(tx: Tx, order_id: str) -> list[str]:
@@ -388,7 +388,7 @@ def _next_run(run: next_run.PlannedRun | None, names: str, zone: tzinfo | None) 
     where = f" on {names}" if names else ""
     if run is None:
         return f"No run is scheduled{where}."
-    return f"Next run{where}: {wording.local(run.at, zone)} ({run.name})"
+    return f"Next run{where}: {local_times.local(run.at, zone)} ({run.name})"
 
 
 def _downgrade(tx: Tx, record: Record) -> Text:
@@ -441,7 +441,7 @@ def _late_failure(record: Record, zone: tzinfo | None) -> Text:
     detail, is_regression = record["detail"], record["kind"] == REGRESSION_FOUND
     title, lines = failure_text.of_regression(detail) if is_regression else failure_text.of_failures(detail)
     path = _path(record) if is_regression or detail["count"] == 1 else "/console"
-    return Text(title, [wording.with_local_times(line, zone) for line in lines], path, len(lines))
+    return Text(title, [local_times.with_local_times(line, zone) for line in lines], path, len(lines))
 
 
 def _exposed(detail: Mapping[str, Any]) -> Text:
@@ -473,7 +473,7 @@ def _findings(detail: Mapping[str, Any], zone: tzinfo | None, *, is_open: bool) 
     if not is_open:
         return Text(f"Resolved: {title}", lines, "/console/findings?state=resolved")
     lines.append("If that is intended: nanny-ops finding mute NAME KIND")
-    return Text(title, [wording.with_local_times(line, zone) for line in lines], "/console/findings")
+    return Text(title, [local_times.with_local_times(line, zone) for line in lines], "/console/findings")
 
 
 def _in_command(tx: Tx, record: Record) -> str:

@@ -53,6 +53,7 @@ from nanny_ops.protocol.report import (
     WorkReport,
     guests_and_hosts,
 )
+from nanny_ops.protocol.text import local_times
 from nanny_ops.protocol.text.clock import parse_stamp, stamp
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import Tone
@@ -374,13 +375,13 @@ def _lead(
     zone: tzinfo | None,
     parts: _Parts,
 ) -> str:
-    period = wording.local(subject.started_at, zone)
+    period = local_times.local(subject.started_at, zone)
     end = max((child.finished_at for child in children if child.finished_at), default=None)
     is_between_orders = subject.state in {"running", "baking"} and (subject.run is None or subject.run.is_open)
     is_running = is_between_orders or any(child.status in OPEN for child in children)
     if is_running:
         period += ", still running"
-    elif end is not None and (until := wording.local(end, zone)) != period:
+    elif end is not None and (until := local_times.local(end, zone)) != period:
         period += f" to {until.partition(', ')[2] if until.startswith(period.partition(', ')[0]) else until}"
     if not attention:  # only the overview speaks for the whole fleet
         nothing = "Nothing else" if parts.already_failed else "Nothing"
@@ -507,7 +508,7 @@ def _outlook(subject: Subject, zone: tzinfo | None) -> Iterator[ReportItem]:
         yield ReportItem(name="This was a check; nothing was installed")
     if schedule is not None:
         at = schedule.next_at
-        name = f"Next run: {wording.local(at, zone)}" if at else "No further run is planned"
+        name = f"Next run: {local_times.local(at, zone)}" if at else "No further run is planned"
         yield ReportItem(name=name, path=f"/console/schedules/{schedule.id}")
 
 
@@ -518,6 +519,6 @@ def _section(section: ReportSection, zone: tzinfo | None) -> ReportSection:
 
 def _clean(item: ReportItem, zone: tzinfo | None) -> ReportItem:
     limit = wording.LONG_LINE if item.headlines or item.tone == "bad" else wording.LINE
-    lines = [wording.line(wording.with_local_times(text, zone), limit) for text in item.lines if text.strip()]
+    lines = [wording.line(local_times.with_local_times(text, zone), limit) for text in item.lines if text.strip()]
     name, place, suspect = map(wording.line, (item.name, item.place, item.suspect))
     return replace(item, name=name, place=place, suspect=suspect, lines=lines)

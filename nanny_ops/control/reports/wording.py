@@ -1,9 +1,9 @@
-"""Texts of machines and times, as reports and messages show them."""
+"""Prepare texts from machines for reports and messages, and choose their time zone."""
 
 import re
 from collections import Counter
 from contextlib import suppress
-from datetime import UTC, datetime, tzinfo
+from datetime import tzinfo
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.reports import store as report_store
@@ -22,7 +22,6 @@ LONG_LINE = 2000
 MAX_WINDOWS = 100
 #: Characters that reorder the text after them.
 _REORDERING = re.compile("[\u202a-\u202e\u2066-\u2069]")
-_UTC_TIME = re.compile(r"\b(\d{4}-\d\d-\d\d[T ]\d\d:\d\d)(?::\d\d(?:\.\d+)?)?(?:Z| UTC)\b")
 
 
 def line(text: str, limit: int = LINE) -> str:
@@ -40,21 +39,3 @@ def zone_of(tx: Tx, team_id: str, window_id: str = "") -> tzinfo | None:
         with suppress(ValidationFailed):
             return find_zone(name)
     return None
-
-
-def local(at: datetime, zone: tzinfo | None) -> str:
-    """Write a time as ``Sat 31 Jan, 03:00 CET``."""
-    shown = at.astimezone(zone)
-    return f"{shown:%a} {shown.day} {shown:%b, %H:%M %Z}"
-
-
-def with_local_times(text: str, zone: tzinfo | None) -> str:
-    """Replace the times in a text that are written in UTC."""
-
-    def convert(match: re.Match[str]) -> str:
-        try:
-            return local(datetime.fromisoformat(match[1]).replace(tzinfo=UTC), zone)
-        except (ValueError, OverflowError):
-            return match[0]
-
-    return _UTC_TIME.sub(convert, text)

@@ -1,0 +1,64 @@
+"""Render a result record as plain text, in full or within the size limit of a push service."""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from nanny_ops.protocol.result_record import LABELS, FieldName, ResultRecord
+from nanny_ops.protocol.text import printed_command
+from nanny_ops.protocol.text.shortening import shortened
+
+#: The values of all records begin in the same column.
+LABEL_WIDTH = max(map(len, LABELS.values())) + 2
+#: Characters of a value in the short form.
+SHORT_VALUE = 160
+#: The fields that the short form keeps first.
+_MOST_IMPORTANT: tuple[FieldName, ...] = ("data_loss", "failure", "status", "action", "cause", "downgraded", "log")
+#: A cut period or instruction would mislead, so these are whole or absent.
+_NEVER_CUT: tuple[FieldName, ...] = ("data_loss", "action")
+
+
+def lines(record: ResultRecord, width: int | None = None, indent: str = "") -> list[str]:
+    """Return the fields with aligned values, each value on a new line. A command is never wrapped."""
+    margin = " " * (len(indent) + LABEL_WIDTH)
+    found = []
+    for one in record.fields:
+        parts = [part for value in one.values for line in value.splitlines() for part in _wrapped(line, width, margin)]
+        first = f"{indent}{one.label}: ".ljust(len(margin))
+        found += [f"{margin if number else first}{part}" for number, part in enumerate(parts)]
+    return found
+
+
+def labelled(record: ResultRecord) -> list[str]:
+    """Return one line for each value, with its label; for proportional fonts, and where lines are shown apart."""
+    return [f"{one.label}: {' '.join(value.splitlines())}" for one in record.fields for value in one.values]
+
+
+def short(record: ResultRecord, limit: int) -> list[str]:
+    """Return the most important labelled lines that fit in ``limit`` characters, in the usual order."""
+    ranks: dict[str, int] = {name: rank for rank, name in enumerate(_MOST_IMPORTANT)}
+    candidates = []
+    for one in record.fields:
+        for number, value in enumerate(one.values):
+            text = " ".join(value.splitlines())
+            line = f"{one.label}: {text if one.name in _NEVER_CUT else shortened(text, SHORT_VALUE)}"
+            # Each field gets its first value before any field gets a second one.
+            is_further = number > 0 and one.name != "data_loss"
+            candidates.append(((is_further, ranks.get(one.name, len(ranks))), len(candidates), line))
+    kept, room = [], limit + 1
+    for _, position, line in sorted(candidates):
+        if len(line) < room:
+            kept.append((position, line))
+            room -= len(line) + 1
+    return [line for _, line in sorted(kept)]
+
+
+def converted(record: ResultRecord, convert: Callable[[str], str]) -> ResultRecord:
+    """Return the record with each text converted, for example to local times or without control characters."""
+    fields = [replace(one, values=[convert(value) for value in one.values]) for one in record.fields]
+    return ResultRecord(headline=convert(record.headline), fields=fields)
+
+
+def _wrapped(line: str, width: int | None, margin: str) -> list[str]:
+    if width is None:
+        return [line]
+    return [part.lstrip() for part in printed_command.wrap(line, width - len(margin) + 2).splitlines()]
