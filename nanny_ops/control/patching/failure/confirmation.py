@@ -13,8 +13,9 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.control.patching.failure import failure_history, recent_updates
 from nanny_ops.control.patching.failure.downgrade_effect import Downgraded
 from nanny_ops.control.patching.failure.failure_history import FailureHistory
-from nanny_ops.control.patching.failure.known_regression import WITHOUT_SUCCESS, KnownRegression
+from nanny_ops.control.patching.failure.known_regression import KnownRegression
 from nanny_ops.protocol.downgrade import RecentUpdate
+from nanny_ops.protocol.logic import silence
 from nanny_ops.protocol.regression import ENDED, MAX_ENTRIES, Regression, SuspectedUpdate
 from nanny_ops.protocol.text.clock import parse_reported
 
@@ -53,7 +54,7 @@ def at_end(own: FailureHistory, known: KnownRegression, done: Sequence[Downgrade
     Crashes and error lines have no success that shows their end, so their absence confirms nothing.
     """
     since = [one for one in done if one.at >= known.since]
-    if len(since) != 1 or since[0].waits_for or known.symptom.signal in WITHOUT_SUCCESS:
+    if len(since) != 1 or since[0].waits_for or known.symptom.signal in silence.SIGNALS:
         return []
     (only,) = since
     failed_at = parse_reported(known.symptom.last_at) or known.last_seen_at

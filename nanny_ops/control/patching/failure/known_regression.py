@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
+from functools import cached_property
 from typing import Self
 
 from nanny_ops.control.patching.store.offered_store import Version
@@ -12,8 +13,6 @@ from nanny_ops.protocol.regression import FAILS, UNUSED, Regression, SuspectedUp
 from nanny_ops.protocol.text.clock import parse_reported
 
 ERROR_LINE, CRASH, SERVICE = "error_line", "process", "service"
-#: The signals whose end no success can show; they only stop occurring.
-WITHOUT_SUCCESS = (CRASH, ERROR_LINE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -46,7 +45,7 @@ class KnownRegression:
     #: Whether it belongs to the damage of a patch, which has its own story, holds and message.
     is_of_damage: bool = False
 
-    @property
+    @cached_property
     def cause(self) -> Cause | None:
         """Return the confirmed update, or else the update with direct evidence unless it also fails without that."""
         if self.confirmed:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from nanny_ops.control.patching.failure.known_regression import WITHOUT_SUCCESS
+from nanny_ops.protocol.logic import silence
 from nanny_ops.protocol.regression import ENDED
 
 
@@ -29,7 +29,7 @@ def _named(symptom: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 def _confirmed(symptom: Mapping[str, Any], downgraded: list[tuple[str, ...]]) -> list[Mapping[str, Any]]:
     # The packages of one source have one version.
-    if symptom.get("state") != ENDED or symptom["signal"] in WITHOUT_SUCCESS or len({one[1] for one in downgraded}) > 1:
+    if symptom.get("state") != ENDED or symptom["signal"] in silence.SIGNALS or len({one[1] for one in downgraded}) > 1:
         return []
     removed = [one for one in symptom.get("suspects", ()) if not one.get("is_installed", True)]
     return [one for one in removed if (one["name"], one.get("version")) in downgraded]
