@@ -10,7 +10,6 @@ from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
 from nanny_ops.control.patching import verdict as patch_verdict
 from nanny_ops.control.patching.failure import downgrade_effect, recent_updates, repair_check
-from nanny_ops.control.patching.package_pattern import bare_name
 from nanny_ops.control.patching.store import patch_store
 from nanny_ops.protocol.downgrade import RecentUpdate
 from nanny_ops.protocol.operation import GOOD, Outcome
@@ -90,11 +89,9 @@ class Changes:
         candidates = self._search.candidates
         versions = set(recent_updates.versions_of(*candidates))
         found = {one.source for one in self._machine.downgraded if versions >= set(recent_updates.versions_of(one))}
-        if self._search.is_uncertain and (installed := recent_updates.inventory(self._run.tx, self._machine.status)):
-            present = {(one.name, one.version) for one in installed.packages}
-            for update in candidates:
-                if any((bare_name(one.name), one.old_version) in present for one in update.packages):
-                    found.add(update.source)
+        if self._search.is_uncertain:
+            older = recent_updates.with_older_version(self._run.tx, self._machine.status, candidates)
+            found.update(one.source for one in older or ())
         return found & {one.source for one in candidates}
 
     def _set_downgraded(self, sources: Collection[str]) -> None:

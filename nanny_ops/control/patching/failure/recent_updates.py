@@ -83,6 +83,20 @@ def inventory(tx: Tx, status: Upkeep | None) -> PackageSet | None:
     return package_set_store.get(tx, found.set_id) if found else None
 
 
+def with_older_version(tx: Tx, status: Upkeep | None, updates: Collection[RecentUpdate]) -> list[RecentUpdate] | None:
+    """Return the updates of which a target has a replaced package or image; None if its packages are unknown."""
+    if (found := inventory(tx, status)) is None:
+        return None
+    present = {(one.name, one.version) for one in found.packages}
+
+    def is_installed(package: ReplacedPackage) -> bool:
+        if is_image(package.name):
+            return package.old_version in Known.of(status).digests(package.name)
+        return (bare_name(package.name), package.old_version) in present
+
+    return [one for one in updates if any(map(is_installed, one.packages))]
+
+
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
     """Store what a result says, after its installed packages were stored."""
     if report is None or report.rolled_back or (report.recent_updates is None and not report.downgraded):
@@ -151,16 +165,10 @@ def _listed_by(tx: Tx, order_id: str) -> list[dict[str, Any]] | None:
 
 
 def _still_downgraded(tx: Tx, status: Upkeep, record: DowngradeRecord) -> list[Downgraded]:
-    if not record.downgraded or (found := inventory(tx, status)) is None:
+    updates = [one.update for one in record.downgraded]
+    if not record.downgraded or (older := with_older_version(tx, status, updates)) is None:
         return record.downgraded
-    present = {(one.name, one.version) for one in found.packages}
-
-    def is_installed(package: ReplacedPackage) -> bool:
-        if is_image(package.name):
-            return package.old_version in Known.of(status).digests(package.name)
-        return (bare_name(package.name), package.old_version) in present
-
-    return [one for one in record.downgraded if any(map(is_installed, one.update.packages))]
+    return [one for one in record.downgraded if one.update in older]
 
 
 def _put(tx: Tx, status: Upkeep, record: DowngradeRecord) -> None:
