@@ -31,8 +31,8 @@ COLUMNS: dict[str, Column] = {
     "installed": ("installed_at", age),
     "details": Note("details"),
 }
-#: The services that a row names.
-NAMED = 4
+#: The services that a row names, and the source packages that the plan of a search names.
+NAMED, NAMED_SOURCES = 4, 12
 _BETWEEN_SENTENCES = re.compile(r"(?<=\.) (?=[A-Z'])")
 PACKAGES_HELP = "Packages, image:NAME, or NAME=VERSION with the version to remove. Without any, list the updates."
 PROBE_HELP = "Test with a URL, check:NAME, unit:NAME or tcp:PORT."
@@ -159,13 +159,14 @@ def _row(update: DowngradeChoice) -> dict[str, str]:
 
 
 def _describe(plan: DowngradePlan) -> list[str]:
+    if plan.steps:  # the warnings and notes of a search also cover ``restarts`` and ``left_out``
+        candidates = f"Updates to test: {first_of(plan.chosen, NAMED_SOURCES)}."
+        return [f"{candidates} --dry-run --json lists all packages and versions.", *plan.warnings, *plan.notes]
     packages = [package for update in plan.updates if update.source in plan.chosen for package in update.packages]
     steps = [
         f"{one.name}: {short(one.version) or 'not installed'} -> {short(one.old_version) or 'removed'}"
         for one in packages
     ]
-    if plan.steps:  # the long list of a search comes first, so that it does not push the warnings off the screen
-        return [*steps, *plan.warnings, *plan.notes]  # these sentences also cover ``restarts`` and ``left_out``
     return [*plan.warnings, *steps, *plan.notes]
 
 

@@ -223,6 +223,18 @@ def test_only_run_and_ask_need_a_control_plane_that_knows_ask(admin: Workstation
     assert admin.type("nginx", "--dry-run").exit_code == 0
 
 
+def test_the_plan_of_a_search_names_some_sources_and_its_json_has_all_packages(
+    admin: Workstation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(patch_downgrade, "NAMED_SOURCES", 2)
+    words = ("--search", "--probe", "tcp:80", "--dry-run")
+    text, plan = admin.type(*words).stdout, printed_json(admin.type(*words, "--json"))
+    assert text.startswith(f"Updates to test: {', '.join(plan['chosen'][:2])} and 1 more.")
+    assert "libssl3" not in text
+    packages = {one["source"]: [package["name"] for package in one["packages"]] for one in plan["updates"]}
+    assert {source: packages[source] for source in plan["chosen"]} == SOURCES
+
+
 def test_a_check_probe_finds_the_faulty_update(admin: Workstation) -> None:
     done = admin.type("--search", "--yes", "--allow-vendor", "--probe", "check:shop")
     assert (done.exit_code, admin.node.has) == (0, ONLY_OPENSSL_OLD), done.output
