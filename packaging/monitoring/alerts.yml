@@ -9,6 +9,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A patch has left {{ $labels.name }} in the condition {{ $labels.state }}; see 'nanny-ops status'."
+      - alert: NannyFailureWithoutCause
+        expr: max without (instance) (nanny_failure_without_cause) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.name }} has a failure whose cause is not known; see 'nanny-ops status'."
       - alert: NannyRolloutHalted
         expr: max without (instance) (nanny_rollout_halted) == 1
         labels: {severity: critical}

@@ -43,6 +43,7 @@ def test_the_metrics_are_valid_and_are_those_that_are_queried(fleet: TestClient,
             ("NannyNeedsAttention", f'nanny_condition{{state="{state}"}}', "1 _", {0: int(state != "works"), 1: 0})
             for state in WORDS
         ),
+        ("NannyFailureWithoutCause", "nanny_failure_without_cause", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyRolloutHalted", "nanny_rollout_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyMaintenanceHalted", "nanny_maintenance_halted", "0 1 0", {0: 0, 1: 1, 2: 0}),
         ("NannyApprovalPending", 'nanny_rollouts{state="awaiting_approval"}', "1+0x5", {3: 0, 5: 1}),

@@ -13,6 +13,7 @@ HELP = {
     "nanny_image_updates_pending": "Container images of a guest that are known to have an update.",
     "nanny_image_updates_unknown": "Container images of a guest of which that is unknown, or was not checked.",
     "nanny_condition": "How patches have left a host or guest: works, needs_repair, regressed, given_up or unknown.",
+    "nanny_failure_without_cause": "1 if its condition is works, but a check has found a failure of unknown cause.",
 }
 
 
@@ -29,6 +30,7 @@ def exposition(rows: Iterable[UpkeepRow]) -> bytes:
         lines["nanny_updates_state"].append(f"{labels},{written(state=_state(row))}}} 1")
         if row.condition is not None:
             lines["nanny_condition"].append(f"{labels},{written(state=row.condition.state)}}} 1")
+            lines["nanny_failure_without_cause"].append(f"{labels}}} {int(row.condition.has_failure)}")
         for name, count in (("nanny_updates_pending", row.pending), ("nanny_security_updates_pending", row.security)):
             if count or (count == 0 and row.package_state != "unknown"):
                 lines[name].append(f"{labels}}} {count}")

@@ -93,6 +93,7 @@ def test_a_security_fix_that_was_left_is_pending_with_its_reason(guest: Guest, m
         "nanny_updates_pending": 1,
         "nanny_security_updates_pending": 1,
         "works": 1,
+        "nanny_failure_without_cause": 0,
     }
     found = guest.operator.get("/api/packages", params={"name": "libtls", "agent_id": guest.agent.id}).json()["items"]
     assert [(one["pending"], one["left_because"]) for one in found] == [(True, why)]
@@ -145,7 +146,7 @@ def test_failed_run_leaves_the_status_unknown_until_a_full_check(guest: Guest, o
     guest.end("dry-run", outcome)
     guest.end("apply", "blocked")
     assert (guest.row()["state"], guest.row()["security"]) == ("unknown", None)
-    assert guest.metrics() == {"unknown": 1, "works": 1}
+    assert guest.metrics() == {"unknown": 1, "works": 1, "nanny_failure_without_cause": 0}
     guest.end("dry-run", "nothing_to_do")
     assert guest.row()["state"] == "up_to_date"
 
