@@ -14,11 +14,13 @@ from nanny_ops.control.orders import order_service
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.orders.store.order_store import StoredOrder
 from nanny_ops.control.patching import downgrade as patch_downgrade
-from nanny_ops.control.patching import image
+from nanny_ops.control.patching import image, script_support
 from nanny_ops.control.patching.failure import failure_history
 from nanny_ops.control.patching.spec import PatchSpec
+from nanny_ops.control.scripts import scripts
 from nanny_ops.errors import Conflict
 from nanny_ops.protocol.agents.feature import SEARCH_STEPS
+from nanny_ops.protocol.agents.policy import how_to_allow
 from nanny_ops.protocol.downgrade import Downgrade, RecentUpdate
 from nanny_ops.protocol.downgrade_run import DowngradeRequest
 from nanny_ops.protocol.image_name import is_image
@@ -84,6 +86,8 @@ class Drafts:
         else:
             request = replace(request, protect="none", ignore_exclusion=True)
         order = self._draft(request)
+        if not all(is_image(one.source) for one in (*downgrade, *restore)):
+            self._require_script_with_steps(order)
         wanted = Downgrade(
             packages=list(dict.fromkeys(one.source for one in downgrade)),
             restore=list(dict.fromkeys(one.source for one in restore)),
@@ -130,6 +134,17 @@ class Drafts:
         policies.require_downgrades(self.tx, agent, self.machine.target.vmid, self.now)
         if any(is_image(one.source) for one in updates) and (refusal := image.obstacle(self.tx, agent)):
             raise Conflict(refusal)
+
+    def _require_script_with_steps(self, order: StoredOrder) -> None:
+        """Raise Conflict if the node's policy pins an earlier script, with which the node would refuse the step."""
+        script = scripts.named(self.tx, order.script_id or "", [order.team_id])
+        newer = scripts.replacement_of(script)
+        if newer and not script_support.declares(script, script_support.DOWNGRADE_STEP):
+            raise Conflict(
+                f"The local policy of {self.machine.agent.hostname} pins an earlier version of the script "
+                f"{script.name}, which cannot run a search. {how_to_allow(newer)} Then start the search again.",
+                refusal="pinned_script",
+            )
 
     @property
     def _broken(self) -> list[str]:

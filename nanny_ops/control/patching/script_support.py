@@ -10,6 +10,8 @@ from nanny_ops.protocol.agents.feature import INVENTORY
 
 #: The option ``--fixes``; it came to agents together with the inventory.
 FIXES = "fixes"
+#: The option ``--downgrade-step``, which each step of a search needs.
+DOWNGRADE_STEP = "downgrade-step"
 
 
 @lru_cache(maxsize=8)
@@ -18,8 +20,13 @@ def _declared(content: bytes) -> frozenset[bytes]:
     return frozenset(re.findall(rb"\n# nanny-ops: (.*)(?=\n)", content))
 
 
+def declares(script: Script, feature: str) -> bool:
+    """Return whether a script has a feature."""
+    return feature.encode() in _declared(script.content)
+
+
 def obstacle(agent: Agent, script: Script, feature: str) -> str:
     """Return the agent or script that lacks a feature, as the subject of a sentence; empty if neither does."""
-    if feature.encode() not in _declared(script.content):
+    if not declares(script, feature):
         return f"The script {script.name}"
     return "" if supports(agent, INVENTORY if feature == FIXES else feature) else f"The older agent on {agent.hostname}"

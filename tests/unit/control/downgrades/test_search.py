@@ -5,14 +5,21 @@ from typing import Any
 
 import msgspec
 import pytest
+from prometheus_client.parser import text_string_to_metric_families
 
+from nanny_ops.control.accounts.principal import HostAgent
+from nanny_ops.control.agents import policies
 from nanny_ops.control.agents.store import agent_store
 from nanny_ops.control.downgrades.progress import Progress
 from nanny_ops.control.downgrades.search import driver, failures, trials
 from nanny_ops.control.orders import lifecycle
 from nanny_ops.control.orders.store import order_store
 from nanny_ops.control.patching.failure import failure_history
+from nanny_ops.control.scripts import scripts
+from nanny_ops.control.scripts.store import script_store
+from nanny_ops.machine.trust.downgrade import STEP_MARK
 from nanny_ops.protocol.agents.feature import FEATURES, SEARCH_STEPS
+from nanny_ops.protocol.agents.policy import PolicyReport
 from nanny_ops.protocol.text.clock import stamp
 from tests.support.console_site import Reporter
 from tests.unit.control.downgrades.site import SOURCES, Node, Record
@@ -266,3 +273,35 @@ def test_plan_and_result_list_each_update_that_is_left_out(node: Node) -> None:
     assert "The search temporarily removes these security updates: openssl." in plan["warnings"]
     assert (sorted(wider["chosen"]), wider["steps"], wider["left_out"]) == (sorted(SOURCES), 5, {})
     assert "nginx (may have migrated data), acl (needed by nginx)" in node.downgrade(search=True)["reason"]
+
+
+def test_a_pinned_script_without_steps_refuses_the_search_until_the_new_script_is_allowed(node: Node) -> None:
+    def pin(*digests: str) -> None:
+        policy = PolicyReport(file="/policy.toml", operations=["patch", "rollback"], scripts=list(digests))
+        node.write(lambda tx: policies.ingest(tx, HostAgent("a1", "team-default", "pve1"), policy, node.now))
+
+    node.monday("acl")
+    present = node.write(lambda tx: scripts.for_families(tx, ["debian"]))
+    older = replace(present, id="apt-1", sha256="1" * 64, content=present.content.replace(STEP_MARK, b"\n"))
+    node.write(lambda tx: script_store.add(tx, older))
+    pin(older.sha256)
+    refusal = node.plan(search=True)["refusal"]
+    assert "pins an earlier version of the script apt, which cannot run a search" in refusal
+    assert f'add "{present.sha256}" to the list scripts' in refusal
+    assert (node.place(search=True).status_code, node.advance()) == (409, [])
+    assert node.plan("acl")["refusal"] == ""
+    pin(older.sha256, present.sha256)
+    assert node.downgrade(search=True)["faulty"] == ["acl"]
+
+
+def test_prometheus_sees_a_failure_without_a_cause_until_the_search_has_ended_it(node: Node) -> None:
+    def gauge() -> float:
+        families = text_string_to_metric_families(node.http.get("/api/upkeep/metrics").text)
+        (family,) = [one for one in families if one.name == "nanny_failure_without_cause"]
+        return next(one.value for one in family.samples if one.labels["name"] == "web1")
+
+    node.why = "library"
+    node.monday("acl")
+    assert gauge() == 1
+    node.downgrade(search=True)
+    assert gauge() == 0
