@@ -108,6 +108,30 @@ def test_a_failure_that_ends_by_itself_convicts_no_update(count: int) -> None:
     assert len(search.steps) <= bisection.max_tests(count)
 
 
+@pytest.mark.parametrize("count", range(1, 18))
+def test_an_unrelated_failure_convicts_no_update_whenever_it_ends(count: int) -> None:
+    for failed in range(bisection.max_tests(count)):
+        assert not Search(names(count), lambda _: False, wrong=range(failed)).run().downgraded
+
+
+@pytest.mark.parametrize("count", range(2, 18))
+def test_an_unrelated_failure_convicts_no_update_after_one_wrong_result(count: int) -> None:
+    for wrong in range(bisection.max_tests(count)):
+        assert not Search(names(count), lambda _: True, wrong=[wrong]).run().downgraded
+
+
+def test_a_failure_that_returns_once_and_then_ends_convicts_an_unrelated_update_as_the_manual_says() -> None:
+    assert Search(names(8), lambda _: False, wrong=[0, 2]).run().sources == {"p03"}
+
+
+@pytest.mark.parametrize("count", range(1, 18))
+def test_the_failure_returns_with_the_faulty_update_before_that_update_is_convicted(count: int) -> None:
+    for faulty in names(count):
+        search = Search(names(count), caused_by(faulty))
+        search.run()
+        assert any(faulty not in one.downgraded and one.result == "fails" for one in search.steps[2:])
+
+
 @pytest.mark.parametrize("count", range(2, 10))
 def test_two_faulty_updates_are_both_found(count: int) -> None:
     for pair in itertools.combinations(names(count), 2):
