@@ -4,8 +4,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import ClassVar
 
+from nanny_ops.protocol import record_text, result_record
 from nanny_ops.protocol.answer import BUILT_ON_USE
 from nanny_ops.protocol.notification import Severity
+from nanny_ops.protocol.result_record import ResultRecord
 from nanny_ops.protocol.text import printed_command
 from nanny_ops.protocol.text.plural import counted, first_of
 from nanny_ops.protocol.verdict import TargetVerdict, Tone
@@ -15,24 +17,48 @@ TONE_OF: dict[Severity, Tone] = {"info": "plain", "success": "ok", "warning": "w
 MAX_ITEMS, MAX_NAMES = 12, 40
 #: Columns of the text form.
 WIDTH = 100
+SEE_FULL_REPORT = "run 'nanny-ops report --full' for the details of each guest or host"
 
 
 @dataclass(frozen=True, kw_only=True)
 class ReportItem:
-    """What there is to say about a target, or about the work as a whole; ``path`` is its page in the console."""
+    """An entry about a guest, a host or the whole run; ``path`` is its page in the console."""
 
     name: str
-    #: Such as ``container 101 on pve1``.
+    #: Such as ``CT 101 on pve1``.
     place: str = ""
     status: str = ""
     tone: Tone = "plain"
     lines: list[str] = field(default_factory=list)
     advice: str = ""
-    #: The number of first lines that say what a patch broke, which a short form keeps.
+    #: The number of first lines that describe a failure or a data loss.
     headlines: int = 0
-    #: The one of them that names the suspect, which also stays when many such items are merged.
+    #: The line that names the faulty or suspected update.
     suspect: str = ""
     path: str = ""
+    #: The same as labelled fields. Null for a general remark, and from a control plane before 0.9.0.
+    record: ResultRecord | None = None
+
+    def with_record(self, record: ResultRecord) -> "ReportItem":
+        """Return the item with a record, from which its status and its text fields are derived."""
+        failure = record.only("status", "failure", "log", "cause", "data_loss")
+        has_failed = bool(record.values("failure") or record.values("data_loss"))
+        first = record_text.labelled(failure) if has_failed else []
+        lines = [*first, *(line for line in record_text.labelled(record.replacing(action=None)) if line not in first)]
+        return replace(
+            self,
+            record=record,
+            status=record.headline,
+            lines=lines,
+            advice=" ".join(map(_as_sentence, record.values("action"))),
+            headlines=len(first),
+            suspect=next(iter(record_text.labelled(record.only("cause"))), ""),
+        )
+
+    @property
+    def has_data_loss(self) -> bool:
+        """Return whether its record says that a rollback discarded changes."""
+        return self.record is not None and bool(self.record.values("data_loss"))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,6 +134,8 @@ class WorkReport(ReportSummary):
     summary: list[ReportSection] = field(default_factory=list)
     #: Whether it has a section "Needs attention"; null from a control plane before 0.7.0.
     needs_attention: bool | None = None
+    #: The title without the name of the run. Empty from a control plane before 0.9.0.
+    headline: str = ""
 
     def in_brief(self) -> list[ReportSection]:
         """Return the shortest form that it has."""
@@ -139,7 +167,10 @@ def as_text(sections: Sequence[ReportSection], address: str, width: int = WIDTH)
             if item.status:
                 head += f": {item.status}"
             lines.append(printed_command.wrap(head, width, "- "))
-            lines += [printed_command.wrap(line, width) for line in (*item.lines, item.advice) if line]
+            if item.record is not None:
+                lines += record_text.lines(item.record, width, "  ")
+            else:
+                lines += [printed_command.wrap(line, width) for line in (*item.lines, item.advice) if line]
             if item.path and (item.advice or (item.tone == "warn" and not item.status)):
                 lines.append(f"  {address}{item.path}")
         blocks.append("\n".join(lines))
@@ -152,17 +183,16 @@ def guests_and_hosts(total: int, hosts: int) -> str:
 
 
 def shorten_items(items: list[ReportItem]) -> list[ReportItem]:
-    """Return at most a dozen items of single targets as they are, and the others merged by status and suspect."""
+    """Return at most a dozen different items as they are, and the others merged by status and suspected update."""
     if len(items) <= MAX_ITEMS:
         return items
     groups: dict[tuple[str, ...], list[ReportItem]] = {}
     for item in items:
         groups.setdefault((item.status, *item.lines), []).append(item)
     alike = list(groups.values())
-    rest: dict[tuple[str, str], list[ReportItem]] = {}
-    for item in (item for group in alike[MAX_ITEMS:] for item in group):
-        lines = [*filter(None, [item.suspect]), "The full report has the details."]
-        rest.setdefault((item.status, item.suspect), []).append(replace(item, lines=lines, advice=""))
+    rest: dict[tuple[str, ...], list[ReportItem]] = {}
+    for item in (_abridged(item) for group in alike[MAX_ITEMS:] for item in group):
+        rest.setdefault((item.status, *item.lines), []).append(item)
     return [merge(group) for group in (*alike[:MAX_ITEMS], *rest.values())]
 
 
@@ -171,6 +201,23 @@ def merge(group: list[ReportItem]) -> ReportItem:
     if len(group) == 1:
         return group[0]
     names = first_of([item.name for item in group], MAX_NAMES)
-    advice = group[0].advice if all(item.advice == group[0].advice for item in group) else ""
+    has_same_advice = all(item.advice == group[0].advice for item in group)
     name = guests_and_hosts(len(group), sum(item.place == "host" for item in group))
-    return replace(group[0], name=name, place="", lines=[names, *group[0].lines], advice=advice, path="")
+    first = replace(group[0], name=name, place="", path="")
+    if first.record is None:
+        return replace(first, lines=[names, *first.lines], advice=first.advice if has_same_advice else "")
+    record = first.record if has_same_advice else first.record.replacing(action=SEE_FULL_REPORT)
+    return first.with_record(record.adding(note=f"applies to {names}"))
+
+
+def _abridged(item: ReportItem) -> ReportItem:
+    """Return an item with only its suspected update and the fact of a data loss, so that many become equal."""
+    if item.record is None:
+        return replace(item, lines=[*filter(None, [item.suspect]), "The full report has the details."], advice="")
+    loss = "rollbacks discarded recent changes; the full report lists the periods" if item.has_data_loss else None
+    cause = item.record.values("cause")[:1]
+    return item.with_record(result_record.of(item.status, cause=cause, data_loss=loss, action=SEE_FULL_REPORT))
+
+
+def _as_sentence(action: str) -> str:
+    return action[:1].upper() + action[1:] + ("" if action.endswith(".") else ".")

@@ -12,16 +12,12 @@ from jinja2 import Environment, StrictUndefined, Template
 
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.events.store.event_store import Event
-from nanny_ops.control.notifications import event_text, rule
+from nanny_ops.control.notifications import event_text, rule, short_report
 from nanny_ops.control.reports import wording
 from nanny_ops.protocol.notification import Notification, Severity
 from nanny_ops.protocol.report import TONE_OF, ReportSection, as_text
 from nanny_ops.protocol.text.clock import stamp
 
-#: Items that the short form names, and the characters of each; Pushover takes 1,024 in all.
-SHORT_ITEMS, SHORT_LINE = 4, 160
-#: Characters of the advice in that form; a longer one is left out, since a cut one misleads.
-SHORT_ADVICE = 300
 #: Columns of a mail's text. A phone wraps it by itself, and would break wrapped lines a second time.
 UNWRAPPED = 900
 
@@ -67,7 +63,7 @@ def of_sections(
 ) -> Message:
     """Return a report of any kind, which is sent by itself and as HTML; ``path`` is its page in the console.
 
-    The sections are shortened already. The short form has their troubles, and the last item if that has no lines.
+    The caller has shortened the sections.
     """
     values = {"title": title, "lead": lead, "tone": TONE_OF[severity], "address": address, "path": path}
     return replace(
@@ -75,7 +71,7 @@ def of_sections(
         url=address + path,
         body=f"{lead}\n\n{as_text(sections, address, UNWRAPPED)}".strip(),
         html=_template().render(sections=sections, **values),
-        short="\n".join([lead, *_short_lines(sections)]),
+        short=short_report.of(lead, sections, address + path),
     )
 
 
@@ -105,25 +101,6 @@ def _message(kind: str, at: str, severity: Severity, title: str, lines: Sequence
     title = wording.line(title)
     body = "\n".join(lines) or title
     return Message(id=f"msg-{uuid.uuid4()}", type=kind, timestamp=at, severity=severity, title=title, body=body)
-
-
-def _short_lines(sections: Sequence[ReportSection]) -> list[str]:
-    items = [item for section in sections for item in section.items]
-    troubles = [item for item in items if item.tone in {"bad", "warn"} or item.headlines]
-    names = [f"{item.name} {item.status}" if item.status else item.name for item in troubles]
-    lines = [f"- {name}. {''.join(item.lines[:1])}" for name, item in zip(names, troubles, strict=True)]
-    lines = list(map(_cut, lines[:SHORT_ITEMS]))
-    if troubles:  # each is cut by itself, so that a long one cannot push out the suspect
-        first = troubles[0]
-        advice = [first.advice] if first.headlines and 0 < len(first.advice) <= SHORT_ADVICE else []
-        lines[1:1] = [*map(_cut, first.lines[1 : first.headlines]), *advice]
-    lines += [f"and {len(troubles) - SHORT_ITEMS:,} more"] if troubles[SHORT_ITEMS:] else []
-    last = [item for section in sections[-1:] for item in section.items[-1:] if item.tone == "plain"]
-    return lines + [item.name for item in last if not (item.place or item.lines or item.status)]
-
-
-def _cut(line: str) -> str:
-    return line.strip() if len(line) <= SHORT_LINE else f"{line[: SHORT_LINE - 1]}…"
 
 
 @cache
