@@ -482,6 +482,11 @@ class PatchReport:
             return []
         return [self.interrupted.what]
 
+    def untested_installed(self) -> list[str]:
+        """Return the packages that were installed in a version that no canary tested."""
+        left = {item.name for item in self.left if item.why != "pinned"}  # a pin blocks only a still newer version
+        return [name for name in self.untested if name not in left]
+
     def cautions_of(self, code: str) -> list[Caution]:
         """Return the script's warnings with a code."""
         return [caution for caution in self.cautions if caution.code == code]
