@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass, field
 
+from nanny_ops.protocol.result_record import ResultRecord
+
 
 @dataclass(frozen=True, kw_only=True)
 class Attention:
@@ -13,6 +15,28 @@ class Attention:
     url: str
     #: The id of the guest, or of a host's agent, if the item can be marked as seen.
     target_id: str = ""
+    #: For a guest or host, ``detail`` as labelled fields; null for other items, and before 0.9.0.
+    record: ResultRecord | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class RunningTask:
+    """A task in progress, such as a patch run; ``url`` is its page in the console. The texts are for people."""
+
+    id: str
+    title: str
+    #: Such as ``3 of 5 guests done; patching db1``.
+    progress: str
+    #: What the task waits for, or its current step; may be empty.
+    reason: str = ""
+    #: Whether the task waits, for example for its agent, a maintenance window or an answer.
+    is_waiting: bool = False
+    #: The finished targets and all targets; both are 0 for a task that does not count targets.
+    done: int = 0
+    total: int = 0
+    #: In UTC; for a task that has not started, when it was requested.
+    started_at: str
+    url: str
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,3 +84,6 @@ class FleetOverview:
     rolled_back: int = 0
     #: A line for each failure since a patch that has no known cause and is not urgent.
     weak_symptoms: list[str] = field(default_factory=list)
+    #: The first few tasks in progress, and the number of all. Scheduled update checks are not included.
+    running: list[RunningTask] = field(default_factory=list)
+    running_count: int = 0

@@ -5,9 +5,10 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from nanny_ops.control.accounts.principal import Person
-from nanny_ops.control.activity import failures, order_history
+from nanny_ops.control.activity import failures, order_history, running
 from nanny_ops.control.activity import store as activity_store
 from nanny_ops.control.activity.order_history import NamedOrder
+from nanny_ops.control.activity.running import RunningWork
 from nanny_ops.control.activity.store import STOPPED
 from nanny_ops.control.advisories import attention as cve_attention
 from nanny_ops.control.agents import agent_service
@@ -114,6 +115,7 @@ class Overview:
     unread: dict[str, str]
     weak_symptoms: list[str]
     pin_warnings: list[DangerousPins]
+    running: RunningWork
 
     @property
     def broken(self) -> list[State]:
@@ -176,6 +178,7 @@ def load(tx: Tx, person: Person, settings: Settings, now: datetime) -> Overview:
         unread=story.unread(tx, person.teams),
         weak_symptoms=story.weak_symptoms(tx, person.teams),
         pin_warnings=dangerous_pins.of_teams(tx, person.teams),
+        running=running.find(tx, person),
         due_soon=set() if is_halted else _due_soon(tx, person, schedules, now),
     )
 

@@ -1,10 +1,10 @@
-"""Orders over time: those of a target, unresolved failures, and counts."""
+"""Tasks over time: those of a target, those in progress, unresolved failures, and counts."""
 
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from sqlalchemy import ColumnElement, and_, case, func, or_, select
 
@@ -187,3 +187,63 @@ def count_rolled_back(tx: Tx, wanted: Filter) -> int:
 def stopped_states(tx: Tx, ids: Collection[str]) -> dict[str, str]:
     """Return the states of those of these orders that wait for a person."""
     return {row.id: row.state for row in tx.connection.execute(_STOPPED.where(operations.c.id.in_(ids)))} if ids else {}
+
+
+class RunningStep(NamedTuple):
+    """A running task of a parent task or a batch; ``name`` is that of its target."""
+
+    kind: str
+    mode: str
+    name: str
+
+
+def in_progress(tx: Tx, wanted: Filter, limit: int) -> tuple[list[StoredOrder], int]:
+    """Return the first tasks that are not steps of a parent or a batch, the running ones first, and their number.
+
+    A rollout or maintenance that waits for a user is included only while one of its steps still runs.
+    """
+    step = operations.alias()
+    running = select(step.c.id).where(step.c.parent_id == operations.c.id, step.c.status == Status.RUNNING)
+    chosen = wanted.where() & operations.c.parent_id.is_(None) & operations.c.batch_id.is_(None)
+    stopped = _STOPPED.with_only_columns(operations.c.id).correlate(None)
+    chosen &= operations.c.id.not_in(stopped) | running.correlate(operations).exists()
+    first = (operations.c.status != Status.RUNNING, as_number(operations.c.created_at) + 0, operations.c.id)
+    rows = tx.connection.execute(select(operations).where(_among_open(chosen)).order_by(*first).limit(limit))
+    found = [StoredOrder(**row._mapping) for row in rows]
+    return found, total_of(tx, operations, _among_open(chosen), len(found), limit, 0)
+
+
+def open_batches(tx: Tx, wanted: Filter) -> list[str]:
+    """Return the ids of the batches that have an open task, the oldest first."""
+    query = select(operations.c.batch_id).where(_among_open(wanted.where() & operations.c.batch_id.is_not(None)))
+    query = query.group_by(operations.c.batch_id).order_by(func.min(operations.c.created_at))
+    return list(tx.connection.execute(query).scalars())
+
+
+def _among_open(condition: ColumnElement[bool]) -> ColumnElement[bool]:
+    """Return a condition whose search begins at the few open tasks; an expression has no index."""
+    is_open = select(operations.c.id).where(operations.c.status.in_(OPEN)).correlate(None)
+    return operations.c.id.in_(is_open) & (case((condition, 1)) == 1)
+
+
+def running_steps(tx: Tx, owner_ids: Collection[str]) -> dict[str, list[RunningStep]]:
+    """Return the running steps by the id of their parent task or batch."""
+    owner, request = func.coalesce(operations.c.parent_id, operations.c.batch_id), operations.c.request
+    query = select(
+        owner,
+        operations.c.kind,
+        func.coalesce(request["mode"].as_string(), ""),
+        func.coalesce(request["name"].as_string(), operations.c.target),
+    ).where(operations.c.status == Status.RUNNING, owner.in_(owner_ids))
+    found: dict[str, list[RunningStep]] = {}
+    for key, kind, mode, name in tx.connection.execute(query) if owner_ids else ():
+        found.setdefault(key, []).append(RunningStep(kind, mode, name))
+    return found
+
+
+def count_targets(tx: Tx, rollout_id: str) -> tuple[Counter[str], int]:
+    """Return the number of a rollout's targets by state, and how many of all targets are hosts."""
+    target = rollout_targets.c
+    query = select(target.state, func.count(), func.count(case((target.target.startswith("host"), 1))))
+    rows = tx.connection.execute(query.where(target.operation_id == rollout_id).group_by(target.state)).all()
+    return Counter({state: number for state, number, _ in rows}), sum(hosts for _, _, hosts in rows)

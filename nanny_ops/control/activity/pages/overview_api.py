@@ -1,5 +1,7 @@
 """The overview for ``nanny-ops status``, with the list of the console's first page."""
 
+from dataclasses import replace
+
 from nanny_ops.control.activity import attention, overview
 from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet import guest_search
@@ -49,6 +51,8 @@ async def get_overview(person: AsPerson, control: Control) -> FleetOverview:
                 schedule.name for schedule in fleet.schedules if schedule.unprotected and schedule.state != "finished"
             ],
             left_alone=kept_by.names(guests.left_alone),
+            running=[replace(task, url=control.public_url + task.url) for task in fleet.running.tasks],
+            running_count=fleet.running.count,
         )
 
     return await control.database.read(load)
