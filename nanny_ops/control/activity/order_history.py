@@ -88,4 +88,4 @@ def with_names(tx: Tx, found: Sequence[StoredOrder]) -> list[NamedOrder]:
 def author_of(tx: Tx, created_by: str) -> str:
     """Return the e-mail address of a user, or what else placed an order."""
     user = user_store.get(tx, created_by)
-    return user.email if user else "scheduled check" if created_by == SCAN_AUTHOR else created_by
+    return user.email if user else "scheduled update check" if created_by == SCAN_AUTHOR else created_by

@@ -14,18 +14,18 @@ from nanny_ops.control.llm import api as llm_api
 router = make_router()
 LABELS = {
     "survey_hours": "Check for updates every (hours)",
-    "image_checks": "Ask registries for newer images",
-    "application_checks": "Ask GitHub and Codeberg for newer applications",
+    "image_checks": "Check registries for newer images",
+    "application_checks": "Check GitHub and Codeberg for newer applications",
     "patch_node_limit": "Patches at a time per node",
     "patch_storage_limit": "Patches at a time per storage",
     "patch_cluster_limit": "Patches at a time per cluster",
     "advisory_feeds": "Download advisories",
-    "cve_exploited_days": "Close exploited CVEs within (days)",
-    "cve_critical_days": "Close critical CVEs within (days)",
-    "cve_high_days": "Close CVEs of high severity within (days)",
-    "cve_medium_days": "Close CVEs of medium severity within (days)",
-    "cve_low_days": "Close CVEs of low severity within (days)",
-    "cve_unrated_days": "Close unrated CVEs within (days)",
+    "cve_exploited_days": "Fix exploited CVEs within (days)",
+    "cve_critical_days": "Fix critical CVEs within (days)",
+    "cve_high_days": "Fix CVEs of high severity within (days)",
+    "cve_medium_days": "Fix CVEs of medium severity within (days)",
+    "cve_low_days": "Fix CVEs of low severity within (days)",
+    "cve_unrated_days": "Fix unrated CVEs within (days)",
     "snapshot_keep": "Snapshots to keep",
     "snapshot_max_age_hours": "Keep snapshots for (hours)",
     "snapshot_prune": "Remove expired snapshots",
@@ -39,7 +39,7 @@ LABELS = {
     "metrics_retention_hours": "Keep raw metrics for (hours)",
     "event_retention_hours": "Keep events for (hours)",
     "output_retention_days": "Keep outputs for (days)",
-    "operation_retention_days": "Keep orders for (days)",
+    "operation_retention_days": "Keep tasks for (days)",
 }
 
 

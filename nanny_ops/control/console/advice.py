@@ -25,7 +25,7 @@ class Counterpart(NamedTuple):
 
 
 _GUEST = "search?q={}&to="
-_OF_GUEST, _OF_ORDER, _OF_AGENT = "on the guest's page", "on the order's page", "on the agent's page"
+_OF_GUEST, _OF_TASK, _OF_AGENT = "on the guest's page", "on the task's page", "on the agent's page"
 #: The places of a guest. Advice knows only its VMID or name, so the search leads there.
 GUEST_PLACES = {
     "accept-loss": "/console/guests/{}/patch?accept_loss=true",
@@ -50,14 +50,14 @@ COUNTERPARTS = (
     Counterpart("cve show {}", "{}", "cves/{}", place="under CVEs"),
     Counterpart("cve targets", "CVEs by host and guest", "cve-targets", place="under CVEs"),
     Counterpart("finding list", "Findings", "findings"),
-    Counterpart("guest exclude", "Leave alone…", "guests", "operator", _OF_GUEST),
-    Counterpart("guest exclude {}", "Leave alone…", _GUEST + "exclusion", "operator", _OF_GUEST),
+    Counterpart("guest exclude", "Exclude…", "guests", "operator", _OF_GUEST),
+    Counterpart("guest exclude {}", "Exclude…", _GUEST + "exclusion", "operator", _OF_GUEST),
     Counterpart("guest include {}", "End the exclusion…", _GUEST + "exclusion", "operator", _OF_GUEST),
     Counterpart("guest list", "Guests", "guests"),
     Counterpart("hold (?:list|proposals)", "Holds", "holds"),
     Counterpart("hold add .+ --guest {} --reason TEXT", "Holds", _GUEST + "holds", "operator", _OF_GUEST),
     Counterpart("hold remove(?: .+)?", "Release…", "holds", "operator", "under Holds"),
-    Counterpart("image enable", "Ask registries for newer images…", "settings", "admin", "under Settings"),
+    Counterpart("image enable", "Check registries for newer images…", "settings", "admin", "under Settings"),
     Counterpart("join", "Join a node…", "join", "operator", "under Agents"),
     Counterpart("node patch(?: run)?", "Plan a maintenance…", "new-maintenance", "operator", "under Maintenance"),
     Counterpart("node patch show {}", "The maintenance", "maintenances/{}", place="under Maintenance"),
@@ -80,26 +80,30 @@ COUNTERPARTS = (
         "operator",
         _OF_GUEST,
     ),
-    Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_ORDER),
+    Counterpart("patch log {}(?: --stderr)?", "Output of the patch", "orders/{}#output", place=_OF_TASK),
     Counterpart(r"patch (\d+) --dry-run", "Dry run…", _GUEST + "actions", "operator", _OF_GUEST),
-    Counterpart("patch show {}", "The order", "orders/{}", place="under Orders"),
+    Counterpart("patch show {}", "The task", "orders/{}", place="under Tasks"),
     Counterpart("patch {}", "Patch…", _GUEST + "patch", "operator", _OF_GUEST),
     # A name may be that of a host, whose loss no page accepts.
     Counterpart(
-        r"patch (\d+|guest-[0-9a-f-]+) --accept-loss", "Patch as it is…", _GUEST + "accept-loss", "operator", _OF_GUEST
+        r"patch (\d+|guest-[0-9a-f-]+) --accept-loss",
+        "Accept the failure…",
+        _GUEST + "accept-loss",
+        "operator",
+        _OF_GUEST,
     ),
     Counterpart("patch NAME --dry-run", "Dry run…", "guests", "operator", _OF_GUEST),
     Counterpart("reboot", "Reboot…", "guests", "operator", _OF_GUEST),
     Counterpart("reboot {}", "Reboot…", _GUEST + "actions", "operator", _OF_GUEST),
     Counterpart("release-upgrade check", "Release upgrades", "release-upgrades"),
-    Counterpart("release-upgrade continue {}", "Continue…", _GUEST + "history", "operator", _OF_ORDER),
-    Counterpart("release-upgrade rollback {}", "Roll back now…", _GUEST + "history", "operator", _OF_ORDER),
-    Counterpart("release-upgrade show {}", "Its readiness", _GUEST + "readiness", place="under Release upgrades"),
+    Counterpart("release-upgrade continue {}", "Continue…", _GUEST + "history", "operator", _OF_TASK),
+    Counterpart("release-upgrade rollback {}", "Roll back now…", _GUEST + "history", "operator", _OF_TASK),
+    Counterpart("release-upgrade show {}", "Readiness", _GUEST + "readiness", place="under Release upgrades"),
     Counterpart("report(?: --list)?", "Reports", "reports"),
     Counterpart("report {}", "The report", "reports/{}", place="under Reports"),
     Counterpart("rollout show {}", "The rollout", "rollouts/{}", place="under Rollouts"),
     Counterpart("schedule add", "Add a schedule…", "new-schedule", "operator", "under Schedules"),
-    Counterpart("schedule change .+ --careful", "Add the careful defaults…", "schedules", "operator", "under Edit"),
+    Counterpart("schedule change .+ --careful", "Add the default safeguards…", "schedules", "operator", "under Edit"),
     Counterpart("schedule change {} sat 02:00", "Edit…", "schedules/{}/edit", "operator", "on the schedule's page"),
     Counterpart("schedule list", "Schedules", "schedules"),
     Counterpart("schedule remove {}", "Delete…", "schedules/{}", "operator", "on the schedule's page"),
@@ -111,7 +115,7 @@ COUNTERPARTS = (
     Counterpart("snapshot list --guest {}", "Snapshots", _GUEST + "snapshots", place=_OF_GUEST),
     Counterpart(
         r"snapshot prune --agent \S+ --guest {} --keep 0 --watch",
-        "Remove its snapshots…",
+        "Remove snapshots…",
         _GUEST + "snapshots",
         "operator",
         _OF_GUEST,

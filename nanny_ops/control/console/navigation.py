@@ -32,6 +32,7 @@ class Entry:
 #: Those without a group are always shown; the others are folded away until they are in use.
 ENTRIES = (
     Entry("", "Overview", "/console", "overview"),
+    Entry("", "Tasks", "/console/orders", "order", related=("/console/batches",)),
     Entry("", "Reports", "/console/reports", "log"),
     Entry("", "Guests", "/console/guests", "lxc", related=("/console/snapshots",)),
     Entry("", "Updates", "/console/updates", "download"),
@@ -45,7 +46,6 @@ ENTRIES = (
     Entry("Fleet", "Storage", "/console/storage", "storage"),
     Entry("Fleet", "Agents", "/console/agents", "agent", related=("/device", "/console/join")),
     Entry("Fleet", "Events", "/console/events", "event"),
-    Entry("Work", "Orders", "/console/orders", "order", related=("/console/batches",)),
     Entry("Work", "Windows", "/console/windows", "busy", related=("/console/new-window",)),
     Entry("Work", "Rollouts", "/console/rollouts", "rings"),
     Entry(

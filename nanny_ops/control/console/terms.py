@@ -1,4 +1,4 @@
-"""Orders, selections, policies and windows in the words of Proxmox VE."""
+"""Tasks, selections, policies and windows in the words of Proxmox VE."""
 
 import re
 from calendar import day_name
@@ -28,10 +28,10 @@ NAMED = 8
 #: The orders of a rollout's target whose own word is no good label.
 _STEP_LABELS = {
     "check": "dry run",
-    "clients": "check of clients",
+    "clients": "health check of clients",
     "probe": "health check",
-    "rollback_check": "check after rollback",
-    "recheck": "last check",
+    "rollback_check": "health check after rollback",
+    "recheck": "final health check",
 }
 _TRY = re.compile(r"(?:first|try(\d+))_(.+)")
 PROTECTIONS = {
@@ -44,11 +44,11 @@ NO_PROTECTION = careful.NO_PROTECTION
 REBOOTS = {"never": "No reboot", "if-required": "Reboot if required", "always": "Always reboot"}
 #: What a maintenance may do to guests; the reasons of a plan name each by its option of the command line.
 ALLOWANCES = {
-    "restart_containers": "Shut containers down to move them, once each way",
+    "restart_containers": "Restart containers to migrate them, once in each direction",
     "with_local_disks": "Copy local disks to the other node, and back",
-    "remove_snapshots": "Remove the snapshot of a patch where it keeps a working guest from moving",
-    "allow_downtime": "Let guests that cannot move go down with the reboot; a single node needs this",
-    "allow_quorum_loss": "Reboot one of two nodes, although the other has no quorum meanwhile",
+    "remove_snapshots": "Remove the snapshot of a patch if it blocks the migration of a healthy guest",
+    "allow_downtime": "Stop guests that cannot migrate during the reboot; a single node requires this",
+    "allow_quorum_loss": "Reboot a node of a two-node cluster, although the cluster loses quorum meanwhile",
     "ignore_services": "Let members of one service be down at the same time",
 }
 #: Weekdays by their name in cron.
@@ -66,11 +66,11 @@ _FIELDS = {
 _UPDATES = {"security": "with security updates", "any": "with updates", "unknown": "with unknown updates"}
 #: Settings whose own name is no good label.
 _SETTINGS = {
-    "if gone": "If a tested version has gone",
+    "if gone": "If a tested version is unavailable",
     "if untested": "If no canary got an update",
-    "accept outside data": "Also with data outside the snapshot",
+    "accept outside data": "Updated despite data outside the snapshot",
     "include held": "Installed although held",
-    "rehearse": "Tried on a clone first",
+    "rehearse": "Tested on a clone first",
     "start stopped": "Starts stopped guests",
 }
 _CRON = re.compile(rf"(\d\d?) (\d\d?) \* \* (\*|(?:{'|'.join(DAYS)})(#[1-4])?(?:,(?:{'|'.join(DAYS)})(?(4)\4))*)")
@@ -86,9 +86,9 @@ class SimpleRule(NamedTuple):
 
 
 def step_label(step: str) -> str:
-    """Return what an order of a rollout's target is called; ``first_patch`` is ``Try 1: patch``."""
+    """Return what an order of a rollout's target is called; ``first_patch`` is ``Attempt 1: patch``."""
     if match := _TRY.fullmatch(step):
-        return f"Try {match[1] or 1}: {step_label(match[2]).lower()}"
+        return f"Attempt {match[1] or 1}: {step_label(match[2]).lower()}"
     return _STEP_LABELS.get(step, words(step)).capitalize()
 
 
@@ -109,7 +109,7 @@ def order_result(order: Order) -> str:
         new = summary.image_count
         images = [f"new images for {plural(new, 'service')}"] if new else []
         return "; ".join([f"{plural(count, 'package')} {change}", *images, *summary.updated_applications, *marks])
-    return "It has rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
+    return "Rebooted." if order.kind == "reboot" and order.outcome == "ok" else ""
 
 
 def readiness_state(state: str) -> str:
@@ -178,7 +178,7 @@ def settings(terms: RolloutTerms) -> dict[str, str]:
         allowed = [text for name, text in ALLOWANCES.items() if getattr(terms.maintenance, name)]
         others = replace(terms.maintenance, **{name: getattr(MaintenanceOptions, name) for name in ALLOWANCES})
         found["node maintenance"] = schedule_words.settings(replace(terms, maintenance=others))["node maintenance"]
-        found["its guests"] = ". ".join(["Migrate virtual machines on shared storage live", *allowed]) + "."
+        found["guests"] = ". ".join(["Migrate virtual machines on shared storage live", *allowed]) + "."
     return {_SETTINGS.get(name, name.capitalize()): text for name, text in found.items() if text and name not in hidden}
 
 

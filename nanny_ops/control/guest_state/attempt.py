@@ -18,12 +18,12 @@ from nanny_ops.protocol.verdict import PASSED
 class Mark(StrEnum):
     """The worst first."""
 
-    BROKEN = "left broken"
+    BROKEN = "needed repair"
     UNKNOWN = "health unknown"
     FAILED = "failed"
     ROLLED_BACK = "rolled back"
     MISSED = "missed"
-    RUNNING = "under way"
+    RUNNING = "running"
     PATCHED = "patched"
     CURRENT = "nothing to install"
     SKIPPED = "skipped"

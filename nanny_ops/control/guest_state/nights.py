@@ -97,5 +97,5 @@ def in_words(history: History) -> str:
         names[one.mark][one.machine.id] = one.machine.name
     parts += [f"{mark}: {first_of(sorted(names[mark].values()), NAMED)}" for mark in Mark if mark in names]
     if parts and history.kept_days:
-        parts.append(f"orders are kept for {counted(history.kept_days, 'day')}")
+        parts.append(f"tasks are kept for {counted(history.kept_days, 'day')}")
     return "; ".join(parts)

@@ -31,17 +31,17 @@ ORDERS = 50
 METHODS = {
     "live": "Migrates live",
     "restart": "Restarts on another node",
-    "ha": "Moved by HA",
+    "ha": "Migrated by HA",
     "stay": "Stays, and is down during a reboot",
-    "blocked": "Cannot move",
+    "blocked": "Cannot migrate",
 }
 #: The stages that a person follows, each with the steps that belong to it.
 STAGES = {
     "Check": ("plan", "scan", "check"),
-    "Move guests away": ("evacuate", "confirm"),
+    "Migrate guests away": ("evacuate", "confirm"),
     "Patch": ("patch",),
     "Reboot": ("reboot",),
-    "Bring guests back": ("settle", "restore", "verify"),
+    "Migrate guests back": ("settle", "restore", "verify"),
 }
 
 
@@ -63,9 +63,9 @@ def stages(node: MaintenanceNode, state: str) -> list[Stage]:
         position = len(STAGES)
     was_done = {"Patch": node.patched, "Reboot": node.rebooted}
     current = "running" if state in ("running", "aborting") else "paused" if state == "paused" else "halted"
-    past = [Stage(label, "done" if was_done.get(label, True) else "left out") for label in list(STAGES)[:position]]
+    past = [Stage(label, "done" if was_done.get(label, True) else "skipped") for label in list(STAGES)[:position]]
     rest = list(STAGES)[position:]
-    return past + [Stage(label, "to come" if number else current) for number, label in enumerate(rest)]
+    return past + [Stage(label, "not started" if number else current) for number, label in enumerate(rest)]
 
 
 @router.get("/maintenances")
@@ -99,11 +99,11 @@ async def show_maintenance_form(visit: AsVisit, node: str = "", like: str = "") 
 
 
 @router.post("/maintenances")
-@directory.action("Make the plan of a node maintenance", "/console/new-maintenance")
+@directory.action("Create the plan of a node maintenance", "/console/new-maintenance")
 async def plan_maintenance(visit: AsVisit) -> Response:
     """Make a plan, which changes nothing."""
     if not (nodes := (await visit.request.form()).getlist("nodes")):
-        raise ValidationFailed("Tick at least one node.")
+        raise ValidationFailed("Select at least one node.")
     sent = await texts(visit)
     policy = {"mode": "dry-run", "security_only": "security_only" in sent}
     request = await read_record(
@@ -143,7 +143,7 @@ async def start_maintenance(
     plan = await order_api.get_order_as(visit.control, visit.person, order_id, "maintenance")
     maintenance_kind.KIND.authorize(visit.person, plan.team_id)
     if plan.request.policy.mode != "dry-run" or plan.state != "completed":
-        raise Conflict("Only a plan whose nodes are all ready can be started; make the plan again.")
+        raise Conflict("Only a plan whose nodes are all ready can be started; create the plan again.")
     request = replace(
         plan.request,
         nodes=[node.agent_id for node in plan.nodes],

@@ -34,7 +34,7 @@ async def check_fleet(visit: AsVisit) -> Response:
     placed = await release_upgrade_api.create_readiness_checks(visit.person, visit.control)
     skipped = f" {len(placed.skipped):,} cannot be checked. {placed.skipped[0][:200]}" if placed.skipped else ""
     ordered = counted(len(placed.orders), "check was", "checks were")
-    return visit.redirect("/console/release-upgrades", f"{ordered} ordered.{skipped}")
+    return visit.redirect("/console/release-upgrades", f"{ordered} requested.{skipped}")
 
 
 @router.get("/{target_id}")
@@ -53,7 +53,7 @@ async def check_target(visit: AsVisit, target_id: str, key: FormKey = "") -> Res
     row = await _find_with_agent(visit, target_id)
     request = ReadinessRequest(agent_id=row.agent_id, vmid=row.vmid or "")
     await order_api.place_order(visit.control, visit.person, "readiness", request, key)
-    return visit.redirect(f"/console/release-upgrades/{target_id}", "The check was ordered.")
+    return visit.redirect(f"/console/release-upgrades/{target_id}", "The readiness check was requested.")
 
 
 @router.post("/{target_id}/upgrade")

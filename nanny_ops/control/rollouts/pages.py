@@ -13,12 +13,12 @@ from nanny_ops.protocol.rollout import PlanApprovalRequest, RolloutAction, Rollo
 
 router = make_router()
 NOTICES: dict[RolloutAction, str] = {
-    "pause": "Paused. Running orders finish.",
-    "halt": "Halted. Running orders finish.",
+    "pause": "Paused. Running tasks will finish.",
+    "halt": "Halted. Running tasks will finish.",
     "resume": "Resumed.",
-    "retry": "The failed and missed targets are tried again.",
+    "retry": "The failed and missed targets will be retried.",
     "skip-ring": "Ring skipped.",
-    "abort": "Aborted. Running orders finish.",
+    "abort": "Aborted. Running tasks will finish.",
 }
 
 

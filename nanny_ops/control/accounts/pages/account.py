@@ -79,7 +79,7 @@ async def change_password(visit: AsVisit, user_id: str, repeated: Text = "") -> 
         raise ValidationFailed("The two passwords differ; type both again.", field="repeated")
     response = await account_api.set_user_password(visit.request, user_id, body, visit.person, visit.control)
     if not response.changed:
-        return visit.back("This is the password already; nothing was changed.")
+        return visit.back("The new password is the same as the old one; nothing was changed.")
     if user_id != visit.person.id:
         return visit.back("Password changed. The user's sessions have ended.")
     set_session_cookie(visit.request, user_id, visit.control.clock())
@@ -95,7 +95,7 @@ async def remove_user(visit: AsVisit, user_id: str) -> Response:
 
 
 @router.post("/users/{user_id}/end-left-behind")
-@directory.action("End what a user left behind", "/console/users", role="admin")
+@directory.action("Revoke the tokens and pause the schedules of a former operator", "/console/users", role="admin")
 async def end_left_behind(visit: AsVisit, user_id: str) -> Response:
     """Revoke the tokens and pause the schedules that an account has left behind."""
     await account_api.end_left_behind_of_user(user_id, visit.person, visit.control)
@@ -112,4 +112,4 @@ async def show_own_account(visit: AsVisit, *, changed: bool = False) -> Response
 
 
 def _hint(left: list[LeftBehind]) -> str:
-    return " Tokens or schedules that this user made still work; see Left behind." if left else ""
+    return " Tokens or schedules that this user created are still active; see the page Users." if left else ""

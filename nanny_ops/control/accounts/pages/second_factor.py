@@ -90,7 +90,7 @@ async def begin_setup(visit: AsVisit, password: Annotated[str, Form(max_length=1
 
 
 @router.post("/account/second-factor/recovery-codes")
-@directory.action("Make new recovery codes", ACCOUNT_PAGE, role="viewer", also="2fa mfa totp")
+@directory.action("Create new recovery codes", ACCOUNT_PAGE, role="viewer", also="2fa mfa totp")
 async def renew_recovery_codes(visit: AsVisit) -> Response:
     """Replace the recovery codes and show the new ones."""
     body = await read_record(visit, second_factor_api.SecondFactorCode, "code")

@@ -38,9 +38,9 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
     )
     operates, reports = bool(person.teams_as("operator")), any(to.enabled and "digest" in to.rules for to in targets)
     planned = [item for item in fleet.schedules if item.policy.mode == "apply" and item.state != "finished"]
-    join = "One line, typed on the node, installs the agent and connects it."
-    when = "A preview says what will happen to which guests."
-    report = "After each run it says what needs attention, and what was installed."
+    join = "One command on the node installs the agent and connects it."
+    when = "A preview shows what the schedule will do to each guest."
+    report = "The report of each patch run lists the problems and the installed updates."
     may_plan = operates and bool(guests)  # a schedule that fits no guest is refused
     steps = [
         Step(
@@ -55,7 +55,7 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
         _first_patch(guests, is_done=patched, may=operates),
         Step("Schedule patching", bool(planned), when, "Add a schedule", "/console/new-schedule", may_plan),
         Step(
-            "Say where the report goes",
+            "Set up notifications",
             reports,
             report,
             "Add an address",
@@ -71,12 +71,12 @@ async def list_steps(visit: Visit, fleet: Overview, guests: Sequence[Entry]) -> 
 
 def _updates(guests: Sequence[Entry]) -> Step:
     is_done = any(entry.updates not in {"", "unknown", "left_alone"} for entry in guests)
-    detail = "The agent checks the running guests by itself; that installs nothing."
+    detail = "The agent checks running guests for updates automatically, and installs nothing."
     return Step("See the updates", is_done, detail, "Show the guests", "/console/guests?sort=updates", bool(guests))
 
 
 def _first_patch(guests: Sequence[Entry], *, is_done: bool, may: bool) -> Step:
-    title, detail = "Patch one guest", "You see first how it is protected, and when it would be rolled back."
+    title, detail = "Patch one guest", "A preview shows how the guest is protected, and when it would be rolled back."
     due = [entry for entry in guests if entry.status == "running" and entry.updates in {"pending", "security"}]
     if spare := next((entry.guest for entry in due if PRODUCTION.isdisjoint(entry.tags)), None):
         return Step(

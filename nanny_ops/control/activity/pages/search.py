@@ -47,7 +47,7 @@ async def find(visit: AsVisit, q: str = "") -> list[Hit]:
         hits.append(Hit(f"All {len(found):,} matching guests", "List", f"/console/guests?{urlencode({'q': text})}"))
     if not hits and "-" in text and len(text) >= MIN_ID_LENGTH:
         orders, _ = await read(lambda tx: order_store.page(tx, None, teams, SHOWN, 0, id=text))
-        hits += [Hit(order.id, "Order", f"/console/orders/{order.id}") for order in orders]
+        hits += [Hit(order.id, "Task", f"/console/orders/{order.id}") for order in orders]
     return sorted([*hits, *_indirect(visit, pages, text)], key=lambda hit: hit.label.casefold() != text)
 
 

@@ -62,7 +62,7 @@ async def revoke_agent(visit: AsVisit, agent_id: str) -> Response:
 async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
     """Let a duplicate get orders again."""
     await agent_api.confirm_agent(agent_id, visit.person, visit.control)
-    return visit.back("The agent gets orders again.")
+    return visit.back("The agent receives tasks again.")
 
 
 @router.post("/{agent_id}/resume")
@@ -70,4 +70,4 @@ async def confirm_agent(visit: AsVisit, agent_id: str) -> Response:
 async def resume_agent(visit: AsVisit, agent_id: str) -> Response:
     """Resume a node that was paused after failures."""
     await agent_api.resume_agent(agent_id, visit.person, visit.control)
-    return visit.back("Orders on this node continue.")
+    return visit.back("Tasks on this node continue.")

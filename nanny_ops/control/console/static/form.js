@@ -43,7 +43,7 @@ async function lossesOf(form, submitter, isAgreed) {
   try {
     return [...(await (await fetch("/console/losses", { method: "POST", body })).json()).lines];
   } catch {
-    return ["The control plane has not said what this removes or replaces."];
+    return ["The control plane did not report what this action deletes or replaces."];
   }
 }
 
@@ -55,7 +55,7 @@ async function askFirst(form, submitter, accepted = "") {
   form.ariaBusy = null;
   if (!form.isConnected || form.getAttribute("action") !== action) return; // the page was refreshed meanwhile
   if (losses && losses !== accepted) {
-    if (!confirm(`${submitter?.textContent.trim() ?? "Go on"}?\n\n${losses}`)) return;
+    if (!confirm(`${submitter?.textContent.trim() ?? "Continue"}?\n\n${losses}`)) return;
     if (!accepted) return askFirst(form, submitter, losses);
   }
   agreed = form;

@@ -110,7 +110,7 @@ async def show_batch(visit: AsVisit, batch_id: str, paging: Paging) -> Response:
 
 
 @router.post("/{batch_id}/review")
-@directory.action("Patch as a dry run has shown", "/console/batches")
+@directory.action("Install the updates that a dry run showed", "/console/batches")
 async def review_batch(
     visit: AsVisit,
     batch_id: str,
@@ -142,7 +142,7 @@ async def review_batch(
 async def cancel_batch(visit: AsVisit, batch_id: str) -> Response:
     """Cancel the orders that have not ended."""
     await batch_api.cancel_patch_batch(batch_id, visit.person, visit.control)
-    return visit.back("The open orders are cancelled.")
+    return visit.back("The open tasks were cancelled.")
 
 
 async def _place(visit: Visit, proposal: patch_review.Proposal, key: str = "") -> Response:
@@ -154,7 +154,7 @@ async def _place(visit: Visit, proposal: patch_review.Proposal, key: str = "") -
     )
     if not plan.batch.placed:
         reasons = " ".join(f"{row['name']}: {row['reason']}" for row in plan.batch.skipped[:3])
-        raise Conflict(f"Nothing was ordered. {reasons or 'The targets do not exist any more.'}")
+        raise Conflict(f"No task was started. {reasons or 'The targets do not exist any more.'}")
     if not plan.repeated:
         plan = await agent_query.place(control, lambda tx: batches.place(tx, plan, control.clock()))
     return visit.redirect(f"/console/batches/{plan.batch.id}")

@@ -43,7 +43,7 @@ async def fix_cve(visit: AsVisit, cve_id: str, team_id: Text = "", key: Text = "
         request = _request(cve, team_id, reboot=plan.request.reboot)
         rollout = await rollout_api.create_rollout(request, visit.person, visit.control, Response(), key)
     except ValidationFailed as error:
-        raise Conflict(f"Nothing was ordered. {error.problem}") from None
+        raise Conflict(f"No task was started. {error.problem}") from None
     return visit.redirect(f"/console/rollouts/{rollout.id}", f"The rollout that fixes {cve} has started.")
 
 

@@ -13,7 +13,7 @@ router = make_router("/console/guests/{guest_id}")
 
 
 @router.post("/exclude")
-@directory.action("Leave a guest alone", "/console/guests", also="exclude skip ignore")
+@directory.action("Exclude a guest from patching", "/console/guests", also="leave alone skip ignore")
 async def exclude_guest(
     visit: AsVisit, guest_id: str, reason: Annotated[str, Form()] = "", expires_at: Annotated[str, Form()] = ""
 ) -> Response:

@@ -67,7 +67,7 @@ async def show_guest_patch(visit: AsVisit, guest_id: str, choice: Annotated[Choi
 
 
 @router.post("/guests/{guest_id}/patch")
-@directory.action("Patch a guest", "/console/guests", also="install updates careful")
+@directory.action("Patch a guest", "/console/guests", also="install updates snapshot")
 async def patch_guest(visit: AsVisit, guest_id: str, choice: Annotated[Choice, Form()]) -> Response:
     """Start the patch."""
     return await _start(visit, [await _find(visit, guest_id)], choice)
@@ -144,7 +144,7 @@ async def _start(visit: Visit, guests: Guests, choice: Choice) -> Response:
     try:
         rollout = await rollout_api.create_rollout(request, visit.person, visit.control, Response(), choice.key)
     except ValidationFailed as error:
-        raise Conflict(f"Nothing was ordered. {rollout_plan.left_out_reason(error)}") from None
+        raise Conflict(f"No task was started. {rollout_plan.left_out_reason(error)}") from None
     return visit.redirect(f"/console/rollouts/{rollout.id}?follow=true")
 
 

@@ -48,7 +48,7 @@ async def add_hold(visit: AsVisit) -> Response:
     person = person.within(person.team_for("operator", "patch", team)) if team else person
     request = parse(hold_api.NewPackageException, {**values, "scope": scope})
     held = await hold_api.create_package_exception(request, person, visit.control, Response())
-    return visit.back(_notice(held, "held back"))
+    return visit.back(_notice(held, "held"))
 
 
 @router.post("/{exception_id}/change")
@@ -63,7 +63,7 @@ async def change_hold(
         visit.person.require(row.team_id, "operator", "patch")
         old = hold_admin.to_response(row, now)
         if not old.active:
-            raise Conflict(f"The hold of {old.package} has ended; add a new one.")
+            raise Conflict(f"The hold of {old.package} is no longer active; add a new hold.")
         # The field has only the day, and must not move an end that has a time of day.
         end = old.expires_at if old.expires_at and old.expires_at[:10] == expires_at else expires_at
         values = {name: getattr(old, name) for name in ("package", "scope", *SCOPES)}
@@ -73,7 +73,7 @@ async def change_hold(
         return old.package
 
     package = await visit.control.database.write(lambda tx: replace_hold(tx, visit.control.clock()))
-    return visit.back(f"The hold of {package} is changed.")
+    return visit.back(f"The hold of {package} was changed.")
 
 
 @router.post("/{exception_id}/remove")
@@ -89,6 +89,6 @@ async def remove_hold(visit: AsVisit, exception_id: str) -> Response:
 
 
 def _notice(held: PackageException, state: str) -> str:
-    running = "Orders that already run are not affected." if held.unreached else ""
-    following = f"The next patch may install it. {held.reason}" if held.version else ""
+    running = "Running tasks are not affected." if held.unreached else ""
+    following = f"The next patch may install this version. {held.reason}" if held.version else ""
     return " ".join(filter(None, (f"{held.label} is {state}{held.with_siblings}.", following, running, held.hint)))

@@ -42,5 +42,5 @@ async def create_prune(visit: AsVisit, guest_id: Annotated[str, Form(min_length=
     request = PruneRequest(guest_id=guest_id, keep=0)
     pruning = await prune_api.create_prune(request, visit.person, visit.control, Response())
     if not pruning.orders:
-        raise Conflict(" ".join(["Nothing is removed.", *dict.fromkeys(kept.reason for kept in pruning.spared)]))
+        raise Conflict(" ".join(["Nothing was removed.", *dict.fromkeys(kept.reason for kept in pruning.spared)]))
     return visit.redirect(f"/console/orders/{pruning.orders[0].id}")

@@ -92,7 +92,7 @@ def _ring_row(ring: Ring) -> dict[str, Any]:
 
 def _rings(sent: FormData, base: ScheduleRequest) -> list[dict[str, Any]]:
     found = []
-    for number, row in _chosen_rows(sent, "rings", len(base.rings), "Choose what this ring takes."):
+    for number, row in _chosen_rows(sent, "rings", len(base.rings), "Choose the members of this ring."):
         old, key = base.rings[number] if number < len(base.rings) else Ring(), f"rings.{number}"
         found.append(
             {name: row[name] for name in ("name", *RING_NUMBERS) if row.get(name)}

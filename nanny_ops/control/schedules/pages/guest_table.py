@@ -53,7 +53,7 @@ def _planned(plan: RolloutPlan, ring: PlannedRing, target: PlannedTarget) -> Row
     if target.is_left_out:
         updates = _updates(target)
         return Row(
-            name=target.name, node=target.node, turn="left out", tone="warn", updates=updates, notes=[target.doubt]
+            name=target.name, node=target.node, turn="skipped", tone="warn", updates=updates, notes=[target.doubt]
         )
     installs = plan.request.policy.mode == "apply"
     turn = "patch" if installs else "dry run"
@@ -63,7 +63,7 @@ def _planned(plan: RolloutPlan, ring: PlannedRing, target: PlannedTarget) -> Row
         turn += " first" if ring is plan.rings[0] else " next"
     notes = []
     if target.held_back:
-        notes.append(f"Held back: {', '.join(f'{item.name} {item.version}' for item in target.held_back)}.")
+        notes.append(f"Held: {', '.join(f'{item.name} {item.version}' for item in target.held_back)}.")
     if target.reboot == "yes":
         notes.append("A reboot is expected.")
     if target.doubt:
@@ -97,5 +97,5 @@ def _updates(target: PlannedTarget) -> str:
 
 def _left_out(item: Skipped) -> Row:
     if item.kept_by:
-        return Row(name=item.name, node=item.node, turn="left alone", notes=[item.reason])
-    return Row(name=item.name, node=item.node, turn="left out", notes=[_LEFT_OUT.get(item.why, item.reason)])
+        return Row(name=item.name, node=item.node, turn="excluded or unsupported", notes=[item.reason])
+    return Row(name=item.name, node=item.node, turn="skipped", notes=[_LEFT_OUT.get(item.why, item.reason)])

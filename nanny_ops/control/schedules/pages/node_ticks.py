@@ -33,7 +33,7 @@ def apply(sent: FormData, nodes: Sequence[Choice], select: Select, exclude: Sele
         return select, exclude
     wanted = (set(ticked(nodes, select, exclude)) | (after - before)) - (before - after)
     if not any(node.id in wanted for node in nodes):
-        raise ValidationFailed("Tick at least one node.", field=FIELD)
+        raise ValidationFailed("Select at least one node.", field=FIELD)
     left_out = _named(nodes, exclude) - wanted
     if FUTURE in wanted:
         select = replace(select, nodes=[], agents=[])
@@ -43,7 +43,7 @@ def apply(sent: FormData, nodes: Sequence[Choice], select: Select, exclude: Sele
     exclude = _naming(nodes, exclude, left_out)
     missing = wanted - set(ticked(nodes, select, exclude))
     if names := [node.candidate.name for node in nodes if node.id in missing]:
-        raise ValidationFailed(f"A rule leaves {names[0]} out. Change it under 'Select by tag or name'.", field=FIELD)
+        raise ValidationFailed(f"A rule excludes {names[0]}. Change it under 'Select by tag or name'.", field=FIELD)
     return select, exclude
 
 

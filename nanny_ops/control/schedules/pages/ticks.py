@@ -96,12 +96,12 @@ def apply(sent: FormData, guests: Sequence[Choice], select: Select, exclude: Sel
 def _check(guests: Sequence[Choice], wanted: set[str], matching: set[str]) -> None:
     """Refuse ticks that the selection cannot express; an empty list of VMIDs would mean all guests."""
     if not any(guest.id in wanted for guest in guests):
-        raise ValidationFailed("Tick at least one guest.", field=FIELD)
+        raise ValidationFailed("Select at least one guest.", field=FIELD)
     for guest in guests:
         if (guest.id in wanted) == (guest.id in matching):
             continue
         name = f"{guest.candidate.name} ({guest.vmid})"
-        problem = f"A rule leaves {name} out. Change it under 'Select by tag, name, pool or node'."
+        problem = f"A rule excludes {name}. Change the rule under 'Select by tag, name, pool or node'."
         raise ValidationFailed(problem, field=FIELD)
 
 

@@ -111,7 +111,7 @@ def _rule(sent: FormData, old: WindowRequest) -> dict[str, Any]:
         return {"rrule" if "FREQ=" in rule.upper() else "at" if _is_instant(rule, old) else "cron": rule}
     days = [day for day in terms.DAYS if day in sent.getlist("days")]
     if not days:
-        raise ValidationFailed("Tick at least one day.", field="days")
+        raise ValidationFailed("Select at least one day.", field="days")
     given = parse(Start, {"start": text(sent, "start"), "week": text(sent, "week")})
     if terms.simple_rule(old.cron) == (days, given.week, f"{given.start:%H:%M}"):
         return {"cron": old.cron}
