@@ -41,7 +41,7 @@ class NoScriptForTarget(BadRequest):
 
 
 class OperationMismatch(BadRequest):
-    """The order ID in the results differs from the one in the URL."""
+    """The task ID in the results differs from the one in the URL."""
 
     code = "operation_mismatch"
 
@@ -202,7 +202,7 @@ class Conflict(NannyError):
 
 
 class Fenced(Conflict):
-    """Another process holds the lease of this order; only that process may report its result."""
+    """Another process holds the lease of this task; only that process may report its result."""
 
     code = "fenced"
 
@@ -230,13 +230,13 @@ class Later(NannyError):
 
 
 class TargetBusy(Later):
-    """Another order is running on this target."""
+    """Another task is running on this target."""
 
     code = "target_busy"
 
 
 class LeaseHeld(Later):
-    """This order was started under another claim; it is never started twice."""
+    """This task was already started under another claim, and is never started twice."""
 
     code = "lease_held"
 

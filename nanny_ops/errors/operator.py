@@ -54,7 +54,7 @@ class QueryFailed(Internal):
 
 
 class RunFailed(Internal):
-    """The run has failed."""
+    """The run failed."""
 
     code = "agent_execution_failed"
     operator_code = "AGENT_EXECUTION_FAILED"
@@ -83,7 +83,7 @@ class ServiceTimeout(NannyError):
 
 
 class RunTimeout(ServiceTimeout):
-    """The run has not ended in time; it continues."""
+    """The run did not end in time, and is still running."""
 
     code = "agent_timeout"
     operator_code = "AGENT_TIMEOUT"

@@ -76,7 +76,7 @@ class BackupFreezes(ProxmoxError):
 
 
 class BackupLimit(ProxmoxError):
-    """The storage already holds the maximum number of protected backups of this guest; remove one, or raise it."""
+    """The storage has the maximum number of protected backups of this guest; remove a backup, or raise the limit."""
 
     code = "backup_limit"
 
@@ -100,7 +100,7 @@ class GuestLeftLocked(ProxmoxError):
 
 
 class RollbackUnsafe(ProxmoxError):
-    """The rollback was not begun, because it would fail or harm the guest."""
+    """The rollback was not started, because it would fail or damage the guest."""
 
     code = "rollback_unsafe"
 
@@ -112,7 +112,7 @@ class RollbackInterrupted(ProxmoxError):
 
 
 class TaskFailed(ProxmoxError):
-    """A task of Proxmox VE failed."""
+    """A Proxmox VE task failed."""
 
     code = "task_failed"
 
@@ -124,7 +124,7 @@ class GuestLeftStopped(TaskFailed):
 
 
 class TaskUnfinished(ProxmoxError):
-    """A task of Proxmox VE exceeded its time limit; it may still be running."""
+    """A Proxmox VE task exceeded its time limit, and may still be running."""
 
     code = "task_unfinished"
 

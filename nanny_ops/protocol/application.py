@@ -46,9 +46,9 @@ WHY_LEFT = {
     "no_room": "not enough disk space",
     "not_pulled": "the pull failed",
     "not_kept": "a recreation would change more than the image",
-    "not_reached": "the order ended before its turn",
+    "not_reached": "the task ended before its turn",
     "failed": "the container could not be recreated",
-    "damaged": "the recreation has failed, through no fault of the image",
+    "damaged": "the containers could not be recreated, for a reason unrelated to the image",
 }
 
 

@@ -33,7 +33,7 @@ UNSUPPORTED = "unsupported"
 #: Why the previous version of a package is not there, in words.
 WHY_NOT_SAVED = {
     "no_room": "there was not enough disk space",
-    "no_storage": "the guest's storage had not enough room",
+    "no_storage": "the guest's storage did not have enough space",
     "no_time": "that would have taken too long",
     "unfinished": "dpkg had not finished its installation",
     UNSUPPORTED: "such a package is never downgraded",
@@ -193,7 +193,10 @@ def refusal(
         instead = "Use that package manager's own downgrade, such as 'dnf downgrade', and then hold the package."
         return Refusal("manager", f"Only packages of apt are downgraded, and this system uses {manager}.", instead)
     if not found:
-        reason = f"No careful patch of the last {SAVED_FOR.days} days has installed the present version of {name}."
+        reason = (
+            f"No patch of the last {SAVED_FOR.days} days installed the current version of {name} and saved the "
+            "previous version."
+        )
         return Refusal("unknown", reason, _by_hand(name))
     return next(filter(None, (_of_update(update, now, allow_vendor=allow_vendor) for update in found)), None)
 
@@ -208,7 +211,10 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
     sources: list[str] = []
     for name in suspects:
         if is_image(name):
-            return sources, f"{name} was not downgraded. An image may have migrated data, and goes back only on order."
+            return (
+                sources,
+                f"{name} was not downgraded. An image may have migrated data, so it is only downgraded on request.",
+            )
         if found := refusal(name, updates, now):
             why = "It is not saved." if found.code == "unknown" else found.reason
             return sources, f"{name} was not downgraded. {why}"
@@ -221,7 +227,7 @@ def unattended(suspects: Sequence[str], updates: Sequence[RecentUpdate], now: da
 def refusal_by_name(name: str) -> Refusal | None:
     """Return why a package or application is never downgraded; None if that depends on its update."""
     if is_application(name):
-        return Refusal("updater", "The updater of an application has no way back.", _ROLL_BACK)
+        return Refusal("updater", "An application that its own updater installed cannot be downgraded.", _ROLL_BACK)
     if name == "linux" or _KERNEL.fullmatch(name.partition(":")[0]):
         instead = "Choose the previous kernel in the boot menu, or on a node with 'proxmox-boot-tool kernel pin'."
         return Refusal("kernel", "A kernel is not downgraded, since the newer one would still boot.", instead)
@@ -245,12 +251,12 @@ def _of_update(update: RecentUpdate, now: datetime, *, allow_vendor: bool) -> Re
         if package.is_vendor_release and not allow_vendor:
             new, old = short(package.version), short(package.old_version)
             reason = f"{package.name} {new} counts as a vendor's release, and may have migrated its data."
-            instead = f"If its maker supports going back to {old}, add --allow-vendor (allow_vendor)."
+            instead = f"If the vendor supports a downgrade to {old}, add --allow-vendor (allow_vendor)."
             return Refusal("vendor", reason, instead)
     return None
 
 
 def _by_hand(name: str) -> str:
     if is_image(name):
-        return "Name an older tag in its Compose file, or go back to a snapshot or backup."
-    return f"Install an older version if 'apt-cache madison {name}' lists one, or go back to a snapshot or backup."
+        return "Name an older tag in its Compose file, or roll back to a snapshot or backup."
+    return f"Install an older version if 'apt-cache madison {name}' lists one, or roll back to a snapshot or backup."

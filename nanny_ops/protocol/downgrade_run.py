@@ -92,8 +92,8 @@ class DowngradeChoice(RecentUpdate):
             named = [f"{cve} (exploited)" if cve in self.exploited else cve for cve in self.cves]
             return f"The downgrade of {self.source} reopens {first_of(named, NAMED_CVES)}."
         if self.security is None:
-            return f"The downgrade of {self.source} may remove a security fix; its repository does not say."
-        return f"The downgrade of {self.source} removes a security fix." if self.security else ""
+            return f"The downgrade of {self.source} may remove a security update; its repository does not say."
+        return f"The downgrade of {self.source} removes a security update." if self.security else ""
 
 
 @dataclass(frozen=True, kw_only=True)

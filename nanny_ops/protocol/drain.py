@@ -235,9 +235,9 @@ def spec_problem(spec: DrainSpec) -> str:
     if not 1 <= spec.parallel <= MAX_PARALLEL or not 1 <= spec.timeout_seconds <= MAX_TIMEOUT:
         return "The concurrency or the time limit is out of bounds."
     if max(len(spec.guests), len(spec.moves)) > MAX_GUESTS or not 1 <= len(spec.maintenance_id) <= 64:
-        return "The order has too many guests or names no maintenance."
+        return "The task has too many guests or names no maintenance."
     if any(move.vmid not in spec.guests or not NODE_NAME.fullmatch(move.target) for move in spec.moves):
         return "A migration names an invalid guest or node."
     if not {*spec.staying, *spec.stopped}.issubset(spec.guests):
-        return "The order keeps a guest on the node that it does not list."
+        return "The task keeps a guest on the node that it does not list."
     return ""

@@ -21,7 +21,7 @@ class ExclusionRequest:
 
 @dataclass(frozen=True, kw_only=True)
 class Exclusion:
-    """Why and until when a guest is left alone. One that only the tag has made has no ``created_at``."""
+    """Why and until when a guest is excluded. One that only the tag has made has no ``created_at``."""
 
     reason: str = ""
     expires_at: str | None = None
@@ -31,9 +31,9 @@ class Exclusion:
     has_tag: bool = False
 
     def describe(self) -> str:
-        """Return what follows the guest's name, such as ``is left alone until 2027-01-07 00:00 UTC: a migration``."""
+        """Return what follows the guest's name, such as ``is excluded until 2027-01-07 00:00 UTC: a migration``."""
         reasons = [self.reason.rstrip(".")] if self.reason else []
-        text = "is left alone"
+        text = "is excluded"
         if self.has_tag:
             reasons.append(f"it has the tag {TAG}")
         elif self.expires_at:
@@ -45,7 +45,7 @@ class Exclusion:
         steps = [f"run 'nanny-ops guest include {vmid}'"] if self.created_at else []
         if self.has_tag:
             steps.append(f"remove the tag {TAG} in Proxmox VE")
-        return f"To end that, {' and '.join(steps)}."
+        return f"To include the guest again, {' and '.join(steps)}."
 
 
 @dataclass(frozen=True, kw_only=True)

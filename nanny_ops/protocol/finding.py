@@ -46,7 +46,8 @@ TOPICS: dict[FindingKind, Topic] = {
     "no_health_check": Topic(
         "No health check",
         "system",
-        "A patch that breaks it may not be rolled back. After a repair, try again: nanny-ops patch NAME --dry-run",
+        "A patch that breaks the guest may not be rolled back. After a repair, try again: nanny-ops patch NAME "
+        "--dry-run",
         "Whether the health check works is",
     ),
     "not_strict": Topic(
@@ -61,7 +62,7 @@ TOPICS: dict[FindingKind, Topic] = {
     "end_of_life": Topic(
         "End of life",
         "system",
-        "Upgrade it to a release that gets security fixes. See what stands in the way: nanny-ops release-upgrade check",
+        "Upgrade it to a release that gets security updates. To list the obstacles: nanny-ops release-upgrade check",
         "The end of support is",
     ),
     "restricted_agent": Topic(

@@ -11,7 +11,7 @@ from nanny_ops.protocol.text.plural import first_of
 #: ``admin``: a guest that an admin has excluded; unlike those of the others, its updates are known.
 KeptBy = Literal["", "admin", "own_tools", "new_image", "no_guest_agent", "restricted_agent"]
 
-LABEL = "Left alone"
+LABEL = "Not patched by nanny-ops"
 #: The remark after the names of such guests, in the order of the line.
 REMARKS = {
     "admin": "excluded",

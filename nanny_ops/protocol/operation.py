@@ -65,57 +65,57 @@ class Outcome(StrEnum):
     )
     PARTIAL = (
         "partial",
-        "A part of the work could not be done.",
-        "Fix what the reason names and order again.",
+        "Part of the work could not be done.",
+        "Fix the problem that the reason describes, and start the task again.",
     )
     BLOCKED = (
         "blocked",
-        "It could not begin; nothing changed.",
-        "Order again once the named cause is gone.",
+        "The task could not start; nothing changed.",
+        "Start the task again once the cause is resolved.",
     )
     EARLIER_FAILURE = (
         "earlier_failure",
-        "It was left out after an earlier patch had failed; nothing changed.",
-        "Repair the guest whose patch has failed, and then patch that guest by hand.",
+        "The target was skipped because an earlier patch failed; nothing changed.",
+        "Repair the guest whose patch failed, and then patch that guest manually.",
     )
     QUARANTINED = (
         "quarantined",
         "An earlier transaction was interrupted, or dependencies are unmet.",
-        "Order again with `--repair`.",
+        "Start the task again with `--repair`.",
     )
     UNPROTECTED = (
         "unprotected",
-        "The required snapshot or backup could not be made; nothing changed.",
-        "Fix what the reason names, or choose another `--protect`.",
+        "The required snapshot or backup could not be taken; nothing changed.",
+        "Fix the problem that the reason describes, or choose another `--protect`.",
     )
     UNTESTED = (
         "untested",
-        "The target needs a version that no canary got, and the rollout's rule is to halt; nothing changed.",
+        "The target needs a version that was not tested on a canary, so the rollout halted; nothing changed.",
         "Start a new rollout, whose canary gets today's versions, or choose another `--if-gone` or `--if-untested`.",
     )
     REHEARSAL_FAILED = (
         "rehearsal_failed",
         "The change broke a clone of the guest; the guest itself was not changed.",
-        "Fix the cause or hold the suspect package back, and order again.",
+        "Fix the cause or hold the suspected update, and start the task again.",
     )
     NOT_REHEARSED = (
         "not_rehearsed",
-        "The guest could not be tried on a clone, or the trial showed nothing; nothing changed.",
-        "Fix what the reason names, or order without `--rehearse`.",
+        "The update could not be tested on a clone, or the test was inconclusive; nothing changed.",
+        "Fix the problem that the reason describes, or patch without `--rehearse`.",
     )
     HOOK_FAILED = (
         "hook_failed",
-        "A hook failed; after a pre-hook nothing was patched.",
-        "Fix what the reason names.",
+        "A hook failed. If it was a pre-hook, nothing was patched.",
+        "Fix the problem that the reason describes.",
     )
     UNHEALTHY = (
         "unhealthy",
-        "Probes fail since the patch, and no rollback was possible or allowed.",
+        "The health check failed after the patch, and a rollback was not possible or not allowed.",
         "Repair the target.",
     )
     ROLLBACK_FAILED = (
         "rollback_failed",
-        "A rollback failed: one that was ordered, or one after a failed probe or hook.",
+        "A rollback failed, either a requested rollback or an automatic one after a failed probe or hook.",
         "Repair the target at once.",
     )
     SCRIPT_FAILED = (
@@ -125,32 +125,32 @@ class Outcome(StrEnum):
     )
     TIMED_OUT = (
         "timed_out",
-        "It took longer than the order allows and was ended.",
+        "The task exceeded its time limit and was stopped.",
         "Check the target, then use a longer `--timeout`.",
     )
     CANCELLED = (
         "cancelled",
-        "Somebody cancelled it.",
-        "The reason says in which state the target is.",
+        "A user cancelled the task.",
+        "The reason describes the state of the target.",
     )
     EXPIRED = (
         "expired",
-        "The agent did not start it in time.",
-        "Check that the agent is online and order again.",
+        "The agent did not start the task in time.",
+        "Check that the agent is online and start the task again.",
     )
     UNKNOWN = (
         "unknown",
-        "Its result is unknown, for example after a reboot of the node; a late result replaces this.",
+        "The result is unknown, for example after a reboot of the node; a late result is still accepted.",
         "Check the target. If it stays locked, run `nanny-ops patch release ORDER`.",
     )
     REFUSED = (
         "refused",
-        "The node's policy or a rule forbids it, or only allows it at other times.",
+        "The node's policy or a rule forbids the task, or only allows it at other times.",
         "The reason names the rule, or the next time that is allowed.",
     )
     UNSUPPORTED = (
         "unsupported",
-        "This agent cannot do this kind of order.",
+        "This agent cannot do this kind of task.",
         "Update the agent.",
     )
     SCRIPT_UNKNOWN = (
@@ -160,8 +160,8 @@ class Outcome(StrEnum):
     )
     CHECKSUM_MISMATCH = (
         "checksum_mismatch",
-        "The script or release is not the one that was ordered; it was not run.",
-        "Find out who changed it first.",
+        "The script or release is not the one that was requested; it was not run.",
+        "Find out who changed the file before you continue.",
     )
     SIGNATURE_MISSING = (
         "signature_missing",
@@ -171,7 +171,7 @@ class Outcome(StrEnum):
     SIGNATURE_INVALID = (
         "signature_invalid",
         "A signature of a trusted key is wrong; the script was not run.",
-        "Find out who changed it first.",
+        "Find out who changed the file before you continue.",
     )
     SIGNATURE_UNCHECKED = (
         "signature_unchecked",
@@ -196,7 +196,7 @@ class Outcome(StrEnum):
     TARGET_STOPPED = (
         "target_stopped",
         "The guest is stopped, frozen or a template, or could not be started after a reboot.",
-        "Start it, or order with `--start-stopped`.",
+        "Start the guest, or patch with `--start-stopped`.",
     )
     TARGET_LOST = (
         "target_lost",
@@ -240,8 +240,11 @@ class Outcome(StrEnum):
     )
     ROLLED_BACK = (
         "rolled_back",
-        "Probes or a hook failed after a patch, or a new agent did not connect; the old state was restored.",
-        "Repair or hold back what the reason names, and order again.",
+        (
+            "The health check or a hook failed after a patch, or a new agent did not connect; the previous state was "
+            "restored."
+        ),
+        "Fix the problem or hold the update that the reason describes, and start the task again.",
     )
 
 

@@ -40,4 +40,4 @@ def why_no_rollback(projects: Sequence[str], state: OutsideState | None, served_
         cause = f"its data outside the snapshot could not be compared: {first_of(state.unknown, 3)[:500]}"
     else:
         return ""
-    return f"It is not rolled back, since {cause}."
+    return f"The guest is not rolled back, because {cause}."

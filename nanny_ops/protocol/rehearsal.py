@@ -41,8 +41,8 @@ class Rehearsal:
 
     def summary(self) -> str:
         """Return what a rehearsal that has passed is worth."""
-        but = f", which proves nothing about {first_of(self.unproven, NAMED)}" if self.unproven else ""
-        return f"It was rehearsed on a clone{but}."
+        but = f", but {first_of(self.unproven, NAMED)} could not be tested there" if self.unproven else ""
+        return f"The patch was rehearsed on a clone{but}."
 
     def facts(self) -> dict[str, str]:
         """Return what the CLI and the console show of it, by label; an empty text is left out there."""

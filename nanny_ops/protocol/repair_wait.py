@@ -29,7 +29,7 @@ class RepairWait:
 
     def headline(self) -> str:
         """Return its state in one sentence."""
-        return f"The upgrade has failed, and waits for a repair until {self.deadline()}."
+        return f"The upgrade failed, and is waiting for a repair until {self.deadline()}."
 
     def deadline(self) -> str:
         """Return its end as a person reads it."""
@@ -39,18 +39,21 @@ class RepairWait:
     def describe(self, guest: str) -> str:
         """Return its state and the commands that end it, for a request that it stands in the way of."""
         return (
-            f"{self.headline()} After your repair, run 'nanny-ops release-upgrade continue {guest}'; "
-            f"'nanny-ops release-upgrade rollback {guest}' goes back."
+            f"{self.headline()} After your repair, run 'nanny-ops release-upgrade continue {guest}'; 'nanny-ops "
+            f"release-upgrade rollback {guest}' rolls the guest back."
         )
 
     def advice(self, guest: str) -> list[str]:
         """Return what a person can do; ``guest`` is the number or name by which commands find it."""
         return [
-            f"Repair the guest; 'nanny-ops release-upgrade show {guest}' has the remedies that are known.",
+            f"Repair the guest; 'nanny-ops release-upgrade show {guest}' lists the known remedies.",
             f"Then 'nanny-ops release-upgrade continue {guest}' finishes the installation, reboots and checks it.",
-            f"'nanny-ops release-upgrade rollback {guest}' goes back now; else the node does so at {self.deadline()}.",
-            "A rollback loses all that the guest has written since its snapshot, also during this wait.",
-            "Make no snapshot of it meanwhile: on ZFS that prevents the rollback.",
+            (
+                f"'nanny-ops release-upgrade rollback {guest}' rolls the guest back now; otherwise the node does so at "
+                f"{self.deadline()}."
+            ),
+            "A rollback discards all data that the guest has written since its snapshot, including during this wait.",
+            "Do not take a snapshot of the guest meanwhile: on ZFS, a newer snapshot prevents the rollback.",
         ]
 
 

@@ -40,7 +40,7 @@ WHY_NOT_UPDATED = {
     "no_snapshot": "no snapshot covers it",
     "unfit": "its updater cannot be started",
     "unchecked": "the health check cannot read the guest, so its updater was not started",
-    "not_reached": "the order ended before its turn",
+    "not_reached": "the task ended before its turn",
     "download_failed": "a download failed",
     "rate_limit": "the code host's rate limit is reached",
     "refused": "its updater refused",
@@ -49,8 +49,10 @@ WHY_NOT_UPDATED = {
     "interrupted": "its updater was interrupted",
     "failed": "its updater failed",
     "unchanged": "its updater ended, but the version is the same",
-    "same_version": "its updater ended well with the same version; whether there is a newer one is unknown",
-    "unproven": "its updater ended well; whether it installed anything is unknown, since the guest tells no version",
+    "same_version": "its updater succeeded, but the version is unchanged; it is unknown whether a newer version exists",
+    "unproven": (
+        "its updater succeeded, but the guest reports no version, so it is unknown whether anything was installed"
+    ),
 }
 #: The reasons that an admin has to look at; the others were decided on, or leave nothing to do.
 TROUBLE = frozenset(

@@ -38,7 +38,7 @@ POLICY_FEATURES: dict[PolicyFeature, str] = {
     "rehearsals": "try a patch on a clone of its container first",
     "bind-snapshots": "snapshot containers with bind mounts, by inner functions of Proxmox VE",
     "release-upgrades": "upgrade a guest to its next release",
-    "host-downgrades": "downgrade the node's own packages on order",
+    "host-downgrades": "downgrade the node's own packages on request",
     "own-scripts": "run operators' scripts and hooks in guests",
     "own-scripts-on-host": "run them on the host, as root",
 }
@@ -187,7 +187,7 @@ def refuses_downgrade(policy: PolicyReport, target: str, subject: str = "The loc
     if not policy.downgrades:
         return f"{subject} does not allow downgrades (downgrades = false)."
     if not policy.ordered_rollbacks:
-        return f"{subject} allows neither rollbacks nor downgrades on order (ordered_rollbacks = false)."
+        return f"{subject} allows neither rollbacks nor downgrades on request (ordered_rollbacks = false)."
     is_limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
     if is_limited and "rollback" not in (policy.operations or ()):
         return f"{subject} limits scripts, and nobody signs a downgrade. {how_to_allow_order('rollback', policy.file)}"

@@ -59,4 +59,4 @@ def _remaining(votes: Votes) -> str:
 
 def how_to_force(target: str) -> str:
     """Return the advice after a refusal; ``target`` is a VMID, or a host's name with ``--host``."""
-    return f"To reboot it all the same, run 'nanny-ops reboot {target} --force'."
+    return f"To reboot it anyway, run 'nanny-ops reboot {target} --force'."

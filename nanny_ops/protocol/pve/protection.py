@@ -20,7 +20,9 @@ HA_AT_REST = ("", "started", "stopped", "disabled", "ignored")
 #: States in which it does neither until somebody acts, with cause and remedy.
 HA_STANDSTILL = {
     "freeze": "HA is disarmed, or its service on the node is being restarted; 'ha-manager crm-command arm-ha' arms it.",
-    "error": "HA has given up on it; set its HA state to 'disabled', which stops it, and then to 'started'.",
+    "error": (
+        "HA stopped trying to start the guest; set its HA state to 'disabled', which stops it, and then to 'started'."
+    ),
 }
 _ZFS = frozenset({"zfspool", "zfs"})
 #: Types whose volumes have all their room from the start, so that such a storage is often full by design.
@@ -121,8 +123,9 @@ def system_storages(guest_kind: str, config: Mapping[str, Any]) -> list[str]:
 def series_warning(patterns: Sequence[str]) -> str:
     """Return what it means for a guest that another tool makes ZFS snapshots with such names."""
     return (
-        f"Another tool makes ZFS snapshots of its disks ({', '.join(patterns[:MAX_SERIES])}). After the next one it "
-        "cannot be rolled back until you remove that; exclude its disks in the tool, or pause the tool for the patch."
+        f"Another tool takes ZFS snapshots of the guest's disks ({', '.join(patterns[:MAX_SERIES])}). Any newer "
+        "snapshot blocks a rollback until you remove it; exclude the disks in that tool, or pause the tool during the "
+        "patch."
     )
 
 
