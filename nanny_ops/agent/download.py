@@ -119,5 +119,5 @@ def _check(target: Path, sha256: str) -> None:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     if digest != sha256:
         target.unlink()
-        message = f"The archive's SHA-256 is {digest}, but {sha256[:64]} was ordered; it was not unpacked."
+        message = f"The archive's SHA-256 is {digest}, but {sha256[:64]} was requested; it was not unpacked."
         raise Refused(Outcome.CHECKSUM_MISMATCH, message)

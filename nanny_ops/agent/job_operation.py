@@ -152,7 +152,7 @@ def vmid_of(order: Order) -> int | None:
     found = by_vmid if by_lxc is None else by_lxc
     expected = (HOST,) if found is None else (f"lxc:{found}", f"qemu:{found}")
     if by_vmid not in (None, found) or (target and target not in expected):
-        raise Refused(Outcome.REFUSED, f"The order names two targets: {lxc_id or target} and {vmid or HOST}.")
+        raise Refused(Outcome.REFUSED, f"The task names two targets: {lxc_id or target} and {vmid or HOST}.")
     return found
 
 

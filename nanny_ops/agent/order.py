@@ -163,7 +163,7 @@ def convert_record(order: Order, record: type[T]) -> T:
     try:
         return msgspec.convert(order.record, record)
     except msgspec.ValidationError as error:
-        raise Refused(Outcome.REFUSED, f"The order is invalid: {error}") from error
+        raise Refused(Outcome.REFUSED, f"The task is invalid: {error}") from error
 
 
 async def check_not_started(order: Order, session: OrderSession, reason: str, *, may_run: bool = False) -> None:

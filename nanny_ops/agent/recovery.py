@@ -119,7 +119,7 @@ def _result(order: Order) -> Finding:
     """Return the result of an ended order; its outputs were deleted when it was first delivered."""
     finding = order.finding
     if finding is None:
-        return Finding(outcome=Outcome.CANCELLED, reason=f"Its agent had dropped it. {order.reason}".strip())
+        return Finding(outcome=Outcome.CANCELLED, reason=f"The agent had dropped the task. {order.reason}".strip())
     if order.state is not State.DELIVERED:
         return finding
     cut = bool(finding.stdout_path)

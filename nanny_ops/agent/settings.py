@@ -88,7 +88,7 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     _row("metrics_interval", "seconds", 30, "Seconds between two samples of the host's metrics.", (5, 86_400)),
     _row("proxmox_interval", "seconds", 300, "Seconds between two polls of Proxmox VE.", (30, 86_400)),
-    _row("pull_interval", "seconds", 120, "Seconds between two requests for open orders.", (5, 3600)),
+    _row("pull_interval", "seconds", 120, "Seconds between two requests for open tasks.", (5, 3600)),
     _row(
         "helper_socket",
         "path",

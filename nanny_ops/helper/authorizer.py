@@ -180,7 +180,7 @@ def _check_mode(plan: Plan, dry_run: bool) -> None:
     if plan.verifies and not dry_run:
         raise _refusal("Only a dry run checks an earlier patch.")
     if plan.clone_only and (not plan.rehearse or plan.release_upgrade or plan.hooks or plan.protect != "none"):
-        raise _refusal("A try on a clone is the rehearsal of a patch, without hooks or protection.")
+        raise _refusal("A test installation on a clone is the rehearsal of a patch, without hooks or protection.")
 
 
 def _check_arguments(argv: list[str]) -> None:

@@ -73,7 +73,7 @@ from nanny_ops.protocol.text import clock
 log = logging.getLogger("nanny_ops.machine.supervisor")  # whose __name__ is __main__
 #: Seconds between two checks of a script that has lost its supervisor, and until it is killed after a cancel.
 ORPHAN_PAUSE, ORPHAN_GRACE = 1.0, 10.0
-NOTHING_CHANGED = "The order was cancelled before its script began; nothing was changed."
+NOTHING_CHANGED = "The task was cancelled before its script began; nothing was changed."
 NOT_CONTINUED = "The job was interrupted and is not continued; check its target, whose snapshots are kept."
 
 Choose = Callable[[int | None, Mapping[str, str]], Target]
@@ -289,7 +289,7 @@ class Supervisor:
             at_once=job.dry_run or job.plan is not None,
         )
         needs_api = job.plan is not None or job.regression_check is not None
-        api, node, pmxcfs, why_not = self._proxmox(stack) if needs_api else (None, "", PMXCFS, "The order has no plan.")
+        api, node, pmxcfs, why_not = self._proxmox(stack) if needs_api else (None, "", PMXCFS, "The task has no plan.")
         pve = PveGuest(api, node, job.vmid, self.pace) if api is not None and job.vmid is not None else None
         return JobContext(
             directory=self.directory,

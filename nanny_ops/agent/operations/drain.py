@@ -44,4 +44,4 @@ def _spec(order: Order) -> DrainSpec:
     try:
         return msgspec.convert(order.record.get("spec"), DrainSpec)
     except msgspec.ValidationError as error:
-        raise Refused(Outcome.UNSUPPORTED, f"This agent does not understand the order: {error}") from error
+        raise Refused(Outcome.UNSUPPORTED, f"This agent does not understand the task: {error}") from error

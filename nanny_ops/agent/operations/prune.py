@@ -20,7 +20,7 @@ class Prune(JobOperation[PruneRecord]):
         """Return the job of an order. Raises Refused."""
         record, vmid = convert_record(order, PruneRecord), vmid_of(order)
         if vmid is None:
-            raise Refused(Outcome.REFUSED, "The order names no guest.")
+            raise Refused(Outcome.REFUSED, "The task names no guest.")
         job = PruneJob(
             job_id=record.id,
             vmid=vmid,

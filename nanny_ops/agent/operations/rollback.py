@@ -22,7 +22,7 @@ class Rollback(JobOperation[OrderRecord]):
         """Return the job of an order. Raises Refused."""
         record, vmid = convert_record(order, OrderRecord), vmid_of(order)
         if vmid is None:
-            raise Refused(Outcome.REFUSED, "The order names no guest.")
+            raise Refused(Outcome.REFUSED, "The task names no guest.")
         job = RollbackJob(
             job_id=order.id,
             vmid=vmid,

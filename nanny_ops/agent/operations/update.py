@@ -90,7 +90,7 @@ class Update:
         if state.installed.get(record.sha256, "") == self._process.running:
             return Finding(outcome=Outcome.NOTHING_TO_DO, reason=f"Version {record.version} is already running.")
         if record.sha256 in state.failed and not record.force:
-            message = f"Version {record.version} has failed here before; it is tried again only with --force."
+            message = f"Version {record.version} failed on this node before; use --force to try it again."
             raise Refused(Outcome.REFUSED, message)
         return None
 

@@ -111,7 +111,7 @@ def advice(status: Row, *, can_spare: bool) -> Iterator[str]:
         yield "If a daemon stays down, start or replace it."
     elif can_spare and has_all_copies(status):
         for name in blocking:
-            yield f"If you know {name} to be harmless, 'ceph health mute {name} 4h' lets it pass."
+            yield f"If you know that {name} is harmless, 'ceph health mute {name} 4h' lets the maintenance continue."
 
 
 def _osd_counts(status: Row) -> Row:

@@ -55,7 +55,7 @@ def _for_monitors(cluster: ClusterAccess, status: Row, own: list[str]) -> Object
 
 def _for_osds(cluster: ClusterAccess, status: Row, own: list[str]) -> Objection | None:
     if own and not status.get("mgrmap", {}).get("available", True):  # the question would time out
-        raise ProxmoxError("Without a manager, Ceph cannot say whether it can spare OSDs; start ceph-mgr.")
+        raise ProxmoxError("Without a manager, Ceph cannot report whether OSDs can be stopped safely; start ceph-mgr.")
     reason = _refusal(cluster, "osd", own) or _joint_refusal(cluster, "osd", own)
     if not reason:
         return None
@@ -66,7 +66,8 @@ def _for_osds(cluster: ClusterAccess, status: Row, own: list[str]) -> Objection 
     if tight := [pool for pool in pools if pool["size"] <= pool["min_size"]]:
         named = [f"{pool['pool_name']} (size {pool['size']}, min_size {pool['min_size']})" for pool in tight]
         reason = (
-            f"Ceph cannot spare the OSDs of this node, since a pool needs all its copies: {first_of(named, NAMED)}."
+            "The OSDs of this node cannot be stopped safely, because a pool needs all its copies: "
+            f"{first_of(named, NAMED)}."
         )
         return Objection(reason, "Raise the pool's size above its min_size")
     return Objection(reason, "Give each pool a CRUSH rule that keeps its copies on different nodes")

@@ -56,7 +56,7 @@ def ceph_gate(cluster: ClusterAccess, *, needs_health: bool, rebooting: bool) ->
     if objection is None:
         return gate("ceph", [*lost, *problems, *advice])
     if objection.remedy:
-        return gate("ceph", [objection.reason, "Waiting cannot end this.", f"{objection.remedy}."], "failed")
+        return gate("ceph", [objection.reason, "Waiting will not resolve this.", f"{objection.remedy}."], "failed")
     return gate("ceph", [objection.reason, *lost, *problems, *advice])
 
 
@@ -94,7 +94,7 @@ def _tasks(cluster: ClusterAccess) -> Iterator[str]:
         for task in cluster.api.get(f"nodes/{node}/tasks", source="active", limit=1000):
             would_be_cut_off = node == cluster.node and task["type"] not in READ_ONLY_TASKS
             if not task.get("endtime") and (would_be_cut_off or _TASKS.fullmatch(task["type"])):
-                label = "A backup" if task["type"] == "vzdump" else f"The task {task['type']}"
+                label = "A backup" if task["type"] == "vzdump" else f"The Proxmox VE task {task['type']}"
                 yield f"{label} is running on {node}."
 
 

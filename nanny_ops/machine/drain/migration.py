@@ -70,7 +70,7 @@ class Migrator:
         if not self.cluster.wait(
             lambda: self.stopped() or not self._status(vmid).get("lock"), min(LOCK_WAIT, self.seconds_left)
         ):
-            raise ProxmoxError("It is still locked.")
+            raise ProxmoxError("The guest is still locked.")
         first = self.find(vmid)
         with self._one_container if first and first.kind == "lxc" else nullcontext():
             self.cluster.wait(lambda: not self._ha_busy(vmid) or self.stopped(), self.seconds_left)
@@ -85,7 +85,7 @@ class Migrator:
             if left_down:
                 self.start(vmid)
             if due:
-                raise ProxmoxError("Its migration was not started.")
+                raise ProxmoxError("The migration was not started.")
             return note
 
     def start(self, vmid: int) -> None:
@@ -100,7 +100,7 @@ class Migrator:
                 self.cluster.wait(lambda: self.runs(vmid) or ha.state(self._status(vmid)) == ha.FAILED, GRACE)
                 problem = guest_task.cause_since(self.cluster, request, [guest.node])
             if not self.runs(vmid):
-                raise ProxmoxError(f"It is stopped on {self._node(vmid)} and does not start{_because(problem)}")
+                raise ProxmoxError(f"The guest is stopped on {self._node(vmid)} and did not start{_because(problem)}")
         self.journal.end_move(vmid, up_since=self.cluster.now() - self.uptime(vmid))
 
     def _move(self, guest: Guest, target: str, failed: Callable[[], None], *, to_run: bool) -> str:
@@ -121,10 +121,12 @@ class Migrator:
             return f"Guest {vmid} was slow to shut down." if slow else ""
         failed()
         if slow and _SLOW in problem:  # its entry stays, so that a later order starts it
-            outcome = f"It was asked to shut down and may still do so; watch it on {guest.node}."
+            outcome = f"The guest was asked to shut down and may still do so; check its state on {guest.node}."
         else:
             outcome = self._undo(guest) if to_run else ""
-        raise ProxmoxError(f"It did not move from {guest.node} to {target}{_because(problem)} {outcome}".strip())
+        raise ProxmoxError(
+            f"The guest was not migrated from {guest.node} to {target}{_because(problem)} {outcome}".strip()
+        )
 
     def _migrate(self, guest: Guest, target: str, *, to_run: bool) -> str:
         """Migrate a guest; return why it is not on the target as running or stopped as it was, else nothing."""
@@ -142,7 +144,9 @@ class Migrator:
             return ""
         if queued and request:
             problem = guest_task.cause_since(self.cluster, request, [guest.node, target])
-        return problem or ("the HA manager has not done it; see the HA rules" if queued else "it has stopped")
+        return problem or (
+            "the HA manager did not migrate the guest; check the HA rules" if queued else "the guest stopped"
+        )
 
     def _migrate_when_stopped(self, guest: Guest, target: str) -> str:
         if not self.cluster.wait(lambda: not self.runs(guest.vmid), GRACE):
@@ -160,7 +164,7 @@ class Migrator:
             with suppress(MachineError):  # then it may at least start where it is
                 _twice(partial(self._return, origin))
             self.start(vmid)
-            return f"It runs on {self._node(vmid)}."
+            return f"The guest is running on {self._node(vmid)}."
         except MachineError as error:
             return error.message
 

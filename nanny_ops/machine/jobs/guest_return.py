@@ -26,8 +26,8 @@ TRIES, RETRY_PAUSE = 4, 30.0
 OVERTIME = 300.0
 #: Seconds within which somebody who has stopped a booting machine may start it again, and its boot is still judged.
 POWER_CYCLE = 180.0
-STARTS_LATER = "It is started again as soon as that is possible."
-NOT_SHUT_DOWN = "It has not shut down yet, and is not forced off."
+STARTS_LATER = "The guest will be started again as soon as possible."
+NOT_SHUT_DOWN = "The guest has not shut down yet, and is not forced off."
 
 
 @dataclass(frozen=True)
@@ -112,9 +112,9 @@ class GuestReturn:
         try:
             self.guest = power.locate(self.api, self.guest)
         except ProxmoxGone:
-            return Ending(Outcome.TARGET_UNKNOWN, "It was removed during its reboot.", is_final=True)
+            return Ending(Outcome.TARGET_UNKNOWN, "The guest was removed during its reboot.", is_final=True)
         self._allow(POLL)
-        return Ending(Outcome.TARGET_LOST, f"It has moved to {self.guest.node}.", StepEnd.OUT_OF_SIGHT)
+        return Ending(Outcome.TARGET_LOST, f"The guest was migrated to {self.guest.node}.", StepEnd.OUT_OF_SIGHT)
 
     def _unseen(self, error: ProxmoxError) -> Ending:
         """Return the ending while Proxmox VE does not answer; the boot marker does not need its API."""
@@ -125,7 +125,7 @@ class GuestReturn:
             return self._not_rebooted()
         if after and self.boot is None:
             return self._stays_up(after)
-        reason = f"It was asked to reboot, and its state is unknown: {plain(error.message[:500])}"
+        reason = f"The reboot was requested, but the state of the guest is unknown: {plain(error.message[:500])}"
         return Ending(Outcome.TARGET_LOST, reason, StepEnd.OUT_OF_SIGHT, after, needs_starter=not after)
 
     def _running(self, status: Mapping[str, Any]) -> Ending:
@@ -146,7 +146,7 @@ class GuestReturn:
         return self._booting(self.boot, status, ending)
 
     def _not_rebooted(self) -> Ending:
-        reason = f"It did not reboot: the start of its first process is still {self.before}."
+        reason = f"The guest did not reboot: the start time of its first process is still {self.before}."
         return Ending(
             Outcome.NOT_REBOOTED,
             f"{reason} {self.problem or NOT_SHUT_DOWN}",
@@ -166,9 +166,9 @@ class GuestReturn:
                 self.boot.forget()
         if self._lives > TRIES:
             return self._did_not_start(History())
-        reason = f"It has rebooted: the start of its first process is {after} and was {self.before}."
+        reason = f"The guest rebooted: the start time of its first process changed from {self.before} to {after}."
         if self.guest.node != HERE:
-            reason = f"It has rebooted, and runs on {self.guest.node} now."
+            reason = f"The guest rebooted, and is now running on {self.guest.node}."
         has_settled = self.pace.tick() - self._up_since >= SETTLE
         return Ending(Outcome.OK, reason, StepEnd.DONE, after, is_final=has_settled)
 
@@ -180,9 +180,11 @@ class GuestReturn:
         boot.note(status)
         silence = f"its guest agent has not answered for {self.pace.tick() - self._up_since:.0f} s"
         if not is_over and status.get("qmpstatus") != vm_boot.PANICKED:
-            return Ending(Outcome.TARGET_LOST, f"It was started, but {silence}.", StepEnd.AGENT_SILENT, success.after)
+            return Ending(
+                Outcome.TARGET_LOST, f"The guest was started, but {silence}.", StepEnd.AGENT_SILENT, success.after
+            )
         judgement = boot.judge(self.guest, status)
-        reason = f"It was started, but {silence}. {judgement.evidence} Look at its console."
+        reason = f"The guest was started, but {silence}. {judgement.evidence} Check the guest's console."
         outcome = Outcome.OK if judgement.serves else Outcome.TARGET_LOST
         return Ending(outcome, reason, judgement.end, success.after, is_final=True)
 
@@ -219,7 +221,7 @@ class GuestReturn:
         finally:
             self._pause_starts(is_suspect=not history.blames_node)
         self._allow(POLL)
-        return self._hindered("It has stopped again after its start.")
+        return self._hindered("The guest stopped again after it was started.")
 
     def _stopped_under_ha(self, state: str, history: History) -> Ending:
         """Return the ending of a guest whose starts the HA manager repeats by itself, also on other nodes."""
@@ -230,7 +232,7 @@ class GuestReturn:
         # It never gives up on a guest that starts and then stops by itself.
         if is_wanted and state != ha.FAILED and history.successes < TRIES:
             self._allow(POLL)
-            return self._hindered(f"The HA manager has it in the state '{state}'. {history.failure}")
+            return self._hindered(f"The guest's HA state is '{state}'. {history.failure}")
         if obstacle := self._obstacle():
             return self._hindered(obstacle)
         if history.tries and not history.blames_node:
@@ -251,7 +253,7 @@ class GuestReturn:
     def _hindered(self, why: str = "") -> Ending:
         """Return the ending of a guest that is stopped, while nothing proves that this is its own fault."""
         self._hindrance = plain(why[:700]).strip() or self._hindrance
-        words = (f"The {self.guest} was shut down and does not run again.", self._hindrance, STARTS_LATER)
+        words = (f"The {self.guest} was shut down and did not start again.", self._hindrance, STARTS_LATER)
         return Ending(Outcome.TARGET_STOPPED, " ".join(filter(None, words)), StepEnd.OUT_OF_SIGHT, needs_starter=True)
 
     def _did_not_start(self, history: History) -> Ending:
@@ -265,5 +267,5 @@ class GuestReturn:
         if self._stopped_at is None:
             self._stopped_at = self.pace.tick()
         is_final = self.boot is None or self.pace.tick() >= self._stopped_at + POWER_CYCLE
-        reason = f"Somebody has stopped the {self.guest} after its reboot, so it is left stopped."
+        reason = f"Someone stopped the {self.guest} after its reboot, so it stays stopped."
         return Ending(Outcome.TARGET_STOPPED, reason, StepEnd.OUT_OF_SIGHT, is_final=is_final)

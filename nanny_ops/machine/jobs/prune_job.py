@@ -91,7 +91,7 @@ class PruneRun:
                 if snapshot.name in {done.name for done in self.removals}:
                     continue
                 if (self.directory / "cancel").exists():
-                    raise StepFailed(Outcome.CANCELLED, "The order was cancelled.")
+                    raise StepFailed(Outcome.CANCELLED, "The task was cancelled.")
                 left = until - self.pace.tick()
                 if left <= 0:
                     raise StepFailed(

@@ -50,8 +50,8 @@ POLL, MARGIN = 5.0, 30
 START_UP, SHUT_DOWN = 60, 20
 #: Maximum length of the reason shown to logged-in users.
 MAX_WALL_MESSAGE = 200
-STILL_RUNNING = "It was not forced off. If it still shuts down, it is started again."
-HOST_INHIBITED = "Something on it may block reboots, such as molly-guard or an inhibitor."
+STILL_RUNNING = "The guest was not forced off. If it shuts down later, it is started again."
+HOST_INHIBITED = "Something on the host may block reboots, such as molly-guard or a systemd inhibitor."
 Run = Callable[..., ProcessResult]
 Mark = Callable[..., str]
 
@@ -156,11 +156,11 @@ class RebootRun:
         start_time = clock.parse_stamp(self.journal.facts.began)
         while (after := self._marker_or_none()) in ("", before):
             if self.problem or self.now() >= start_time + timedelta(seconds=self.job.timeout_seconds):
-                reason = f"It did not reboot: its boot id is still {before}. {self.problem or HOST_INHIBITED}"
+                reason = f"The host did not reboot: its boot id is still {before}. {self.problem or HOST_INHIBITED}"
                 return JobResult(outcome=Outcome.NOT_REBOOTED.value, reason=reason, before=before, after=after)
             self.pace.sleep(POLL)
         remark = self.journal.facts.next_boot_remark
-        reason = f"It has rebooted: its boot id is {after} and was {before}. {remark}".strip()
+        reason = f"The target rebooted: its boot id changed from {before} to {after}. {remark}".strip()
         return JobResult(outcome=Outcome.OK.value, reason=reason, before=before, after=after)
 
     def _without_marker(self, guest: Guest | None, error: MachineError) -> JobResult:
@@ -230,7 +230,7 @@ class RebootRun:
         reason = f"{ending.reason} {facts.next_boot_remark}".strip()
         applied = [] if ending.outcome is Outcome.NOT_REBOOTED else facts.pending_changes
         if applied and not self.job.after_patch:  # after a patch, the report names them
-            reason = f"{reason} The reboot has applied its pending changes ({pending_changes.listed(applied)})."
+            reason = f"{reason} The reboot applied the guest's pending changes ({pending_changes.listed(applied)})."
         return JobResult(
             outcome=ending.outcome.value,
             reason=reason,

@@ -95,7 +95,7 @@ class RollbackRun:
             if self.journal.facts.rolled_back:
                 outcome, reason = Outcome.TARGET_STOPPED, f"{self._done()} Whether it runs is unknown. {reason}"
             elif self.journal.facts.guest_ran is not None:
-                outcome, reason = Outcome.UNKNOWN, f"The rollback was begun, and its end is unknown. {reason}"
+                outcome, reason = Outcome.UNKNOWN, f"The rollback was started, but its result is unknown. {reason}"
                 if self.journal.facts.rollback_task:
                     reason = f"{reason} {LOCKED_MEANWHILE}"
             elif isinstance(error, ProxmoxUnreachable):
@@ -158,7 +158,7 @@ class RollbackRun:
             raise StepFailed(Outcome.REFUSED, f"The {guest} has no snapshot {name} any more. {UNCHANGED}")
         recorded = {record.name: record.job_id for record in Records(self.directory.parent).of(guest.vmid)}
         if self.job.operation_id not in (maker_of(found.description), recorded.get(name)):
-            raise StepFailed(Outcome.REFUSED, f"Nothing on the node shows that nanny-ops made {name}. {UNCHANGED}")
+            raise StepFailed(Outcome.REFUSED, f"Nothing on the node shows that nanny-ops took {name}. {UNCHANGED}")
 
     def _roll_back(self, steps: GuestRollback) -> tuple[Outcome, str]:
         """Stop the guest, roll it back and start it. Raises ProxmoxError, StepFailed if the task's end is unknown."""
@@ -189,7 +189,7 @@ class RollbackRun:
     def _done(self) -> str:
         done = f"Guest {self.job.vmid} was rolled back to {self.job.snapshot}."
         if changes := self.journal.facts.pending_changes:
-            return f"{done} That has discarded its pending changes ({pending_changes.listed(changes)})."
+            return f"{done} The rollback discarded the guest's pending changes ({pending_changes.listed(changes)})."
         return done
 
     def _not_done(self, error: ProxmoxError) -> tuple[Outcome, str]:
@@ -207,14 +207,14 @@ class RollbackRun:
     def _restore_power(self, steps: GuestRollback, outcome: Outcome, reason: str) -> tuple[Outcome, str]:
         """Start a guest that is to run, also after a failure; if that fails too, the guest starter goes on trying."""
         if not self.journal.facts.guest_ran:
-            return outcome, f"{reason} It was stopped, and stays so."
+            return outcome, f"{reason} The guest was stopped before the rollback, and stays stopped."
         try:
             node = steps.start(must_run=True).node
         except ProxmoxError as error:
-            reason = f"{reason} It could not be started, which is tried again: {error.message}"
+            reason = f"{reason} The guest could not be started, and the start will be retried: {error.message}"
             return Outcome.TARGET_STOPPED if outcome is Outcome.OK else outcome, reason
         where = "" if node == steps.pve.node else f" on node {node}"
-        reason = f"{reason} It is running{where}."
+        reason = f"{reason} The guest is running{where}."
         if outcome is Outcome.OK and node == steps.pve.node and self.inside is not None:
             self._pins, remark = pins.settle(self.directory.parent, self.job, self.inside, self.pace)
             reason = f"{reason} {remark}".rstrip()

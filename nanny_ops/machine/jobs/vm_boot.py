@@ -128,9 +128,9 @@ class BootWatch:
         """Judge a machine whose agent has stayed silent; ``status`` is the one that was noted last."""
         run_state = status.get("qmpstatus")
         if run_state == PANICKED:
-            return Judgement(StepEnd.DID_NOT_BOOT, "QEMU reports that its kernel has panicked.")
+            return Judgement(StepEnd.DID_NOT_BOOT, "QEMU reports a kernel panic in the VM.")
         if run_state != "running":  # such as io-error, which is the storage's fault, or paused
-            return Judgement(StepEnd.OUT_OF_SIGHT, f"QEMU has halted it in the state '{run_state}'.")
+            return Judgement(StepEnd.OUT_OF_SIGHT, f"QEMU halted the VM in the state '{run_state}'.")
         if lock := status.get("lock"):  # a backup slows its disks, and a snapshot freezes them
             return Judgement(StepEnd.OUT_OF_SIGHT, f"It is locked ({lock}).")
         try:
@@ -144,18 +144,24 @@ class BootWatch:
 
     def _judge_network(self, status: Mapping[str, Any]) -> Judgement:
         if self.before.has_sent and status.get("netout") == 0:
-            return Judgement(StepEnd.DID_NOT_BOOT, "It has not sent a single packet since its start.")
+            return Judgement(StepEnd.DID_NOT_BOOT, "The VM has sent no network traffic since it started.")
         served = [knock for knock in self.before.knocks if knock.is_open]
         for knock in served:
             if self.neighbours.knock(knock.address, knock.port) == "open":
-                return Judgement(StepEnd.AGENT_SILENT, f"It serves on {knock} as before.", serves=True)
+                return Judgement(StepEnd.AGENT_SILENT, f"The VM accepts connections on {knock} as before.", serves=True)
         if served:
-            return Judgement(StepEnd.DID_NOT_BOOT, f"It no longer serves on {', '.join(map(str, served))}.")
+            return Judgement(
+                StepEnd.DID_NOT_BOOT, f"The VM no longer accepts connections on {', '.join(map(str, served))}."
+            )
         if not self.before.knocks:
-            return Judgement(StepEnd.AGENT_SILENT, "It may serve: this node could not reach it before either.")
+            return Judgement(
+                StepEnd.AGENT_SILENT, "The VM may be working: this node could not reach it before the reboot either."
+            )
         for knock in self.before.knocks:
             if self.neighbours.knock(knock.address, knock.port) != "silent":
-                return Judgement(StepEnd.AGENT_SILENT, f"It may serve: its address {knock.address} answers as before.")
+                return Judgement(
+                    StepEnd.AGENT_SILENT, f"The VM may be working: its address {knock.address} answers as before."
+                )
         return Judgement(StepEnd.DID_NOT_BOOT, f"Its address {self.before.knocks[0].address} no longer answers.")
 
     def _activity(self) -> str:
@@ -164,7 +170,7 @@ class BootWatch:
         last = self._counters[-1]
         seconds = last.tick - first.tick
         if seconds < WINDOW / 2:
-            return "it was watched too briefly to tell"
+            return "it was monitored too briefly to tell"
         if last.disks - first.disks > BUSY_DISKS * seconds:
             return "its disks are busy, as during a check of its file systems"
         if last.sent - first.sent > BUSY_NETWORK * seconds:

@@ -27,7 +27,9 @@ def refuse(context: JobContext, output: str) -> None:
     if not kind or context.job.vmid is None or _REFUSES_APPLIANCES not in context.job.script:
         return
     context.remember(appliance=kind)
-    message = f"Guest {context.job.vmid} has its own updater ({kind}), so it is left alone. Nothing was changed."
+    message = (
+        f"Guest {context.job.vmid} has its own updater ({kind}), so nanny-ops does not patch it. Nothing was changed."
+    )
     raise StepFailed(Outcome.UNSUPPORTED, message, says_unchanged=True, end=StepEnd.APPLIANCE)
 
 

@@ -61,7 +61,7 @@ def _keep_baseline(context: JobContext) -> ClientResult:
 def _compare(context: JobContext, check: ClientCheck) -> ClientResult:
     baseline = _store(context).read(context.job.vmid, check.baseline)
     if baseline is None:
-        return ClientResult(reason="Its node has no record of its services before the server's patch.")
+        return ClientResult(reason="The node has no record of the client's services from before the server's patch.")
     client = _Client(context, replace(baseline, spared=check.spared), check.server_addresses)
     findings = client.wait(GRACE)
     wanted = client.to_restart(findings)

@@ -68,7 +68,7 @@ def way_out(api: Api, guest: Guest, name: str) -> str:
         )
     program, vmid = guest.program, guest.vmid
     commands = f"'{program} unlock {vmid}', '{rollback_command(program, vmid, name)}' and '{program} start {vmid}'"
-    return f"{first or 'Mend what the task has reported.'} Then run {commands}."
+    return f"{first or 'Fix the error that the Proxmox VE task reported.'} Then run {commands}."
 
 
 def _is_untouched(api: Api, guest: Guest, name: str, failure: ProxmoxError) -> bool:

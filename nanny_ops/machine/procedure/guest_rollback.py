@@ -169,7 +169,7 @@ class GuestRollback:
                 raise
             if lock == failed_rollback.LOCK:
                 way_out = failed_rollback.way_out(api, guest, self.name)
-                raise RollbackUnsafe(f"An earlier rollback has failed and left the {guest} locked. {way_out}") from None
+                raise RollbackUnsafe(f"An earlier rollback failed and left the {guest} locked. {way_out}") from None
             if lock == MOUNTED and self.revives and not os.path.ismount(f"/var/lib/lxc/{guest.vmid}/rootfs"):
                 self.root.unlock(guest)
             elif not snapshot.clear_own_lock(api, guest, self.root):
@@ -181,7 +181,7 @@ class GuestRollback:
         if self.name not in states:
             raise RollbackUnsafe(f"The {guest} has no snapshot {self.name} any more.")
         if states[self.name]:
-            raise RollbackUnsafe(f"Snapshot {self.name} is incomplete, since its creation or removal has failed.")
+            raise RollbackUnsafe(f"Snapshot {self.name} is incomplete, since its creation or removal failed.")
         snapshot.check_newest(self.pve.api, guest, self.name)
 
     def _check_volumes(self, guest: Guest, status: dict[str, Any]) -> None:
@@ -254,7 +254,7 @@ class GuestRollback:
         until = pace.tick() + ha.ROUNDS
         while (state := ha.state(status_anywhere(self.pve.api, guest))) not in HA_STOPPED:
             if pace.tick() >= until:
-                raise GuestLocked(f"The HA manager is at work on the {guest} ({state}).")
+                raise GuestLocked(f"The HA manager is busy with the {guest} ({state}).")
             if state == ha.FAILED:  # its last attempt was under way
                 self._request_of_ha(guest, "stopped")
             pace.sleep(ha.PAUSE)

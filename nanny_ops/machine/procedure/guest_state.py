@@ -64,7 +64,7 @@ def restore(context: JobContext) -> str:
         entry.vmid for entry in pending_start.list_pending(pending_start.folder_of(context.directory.parent))
     }:
         context.journal.note(started_guest=False)
-        raise Skip("The guest is left running: it was stopped only because an earlier order could not start it again.")
+        raise Skip("The guest is left running: it was stopped only because an earlier task could not start it again.")
     for left in range(STOP_TRIES - 1, -1, -1):
         start_time = context.pace.tick()
         try:

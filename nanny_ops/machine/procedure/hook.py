@@ -53,7 +53,7 @@ def run(context: JobContext, number: int) -> str:
     message = f"Hook {hook.script_id}: {verdict.reason}"
     if hook.on_failure == "must-succeed":
         raise StepFailed(Outcome.CANCELLED if verdict.outcome is Outcome.CANCELLED else Outcome.HOOK_FAILED, message)
-    return f"{message} The order continues without it."
+    return f"{message} The task continues without it."
 
 
 def stop_interrupted(context: JobContext) -> None:

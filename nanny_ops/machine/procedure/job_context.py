@@ -74,7 +74,7 @@ class JobContext:
     def check_cancelled(self) -> None:
         """Raise StepFailed if the order was cancelled."""
         if self.cancelled:
-            raise StepFailed(Outcome.CANCELLED, "The order was cancelled.")
+            raise StepFailed(Outcome.CANCELLED, "The task was cancelled.")
 
     def wait(self, seconds: float) -> None:
         """Wait; raise StepFailed as soon as the order is cancelled."""

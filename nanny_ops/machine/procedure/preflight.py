@@ -50,7 +50,7 @@ def _guest(context: JobContext, pve: PveGuest) -> str:
     if state == "stopped" and not context.plan.start_stopped:
         raise StepFailed(
             Outcome.TARGET_STOPPED,
-            f"Guest {pve.vmid} is stopped. Start it, or order with --start-stopped (start_stopped).",
+            f"Guest {pve.vmid} is stopped. Start the guest, or use --start-stopped (start_stopped).",
             end=StepEnd.NOT_RUNNING,
         )
     if will_start or not context.job.dry_run:

@@ -38,7 +38,7 @@ from nanny_ops.protocol.text.plural import counted
 
 #: Reason for a snapshot whose creation was interrupted.
 INTERRUPTED = "The job was interrupted while the snapshot was being created; whether it exists is unknown."
-_HOST = "Proxmox VE makes no snapshots or backups of a host."
+_HOST = "Proxmox VE cannot take snapshots or backups of a host."
 
 
 def protect(context: JobContext) -> str:
@@ -48,7 +48,7 @@ def protect(context: JobContext) -> str:
     """
     requested = context.plan.protect
     if requested == "none" or context.job.dry_run:
-        raise Skip("The order requests no snapshot or backup." if requested == "none" else "A dry run changes nothing.")
+        raise Skip("The task requests no snapshot or backup." if requested == "none" else "A dry run changes nothing.")
     why_not = _HOST if context.job.vmid is None else context.no_pve
     if context.pve is None:
         return _continue_unprotected(context, why_not)
@@ -139,7 +139,7 @@ def _back_up_instead(context: JobContext, pve: PveGuest, why_no_snapshot: str) -
         if not done:
             return _continue_unprotected(context, why_no_snapshot, upid=_task_of(error))
     context.journal.note(protection_remark=f"No snapshot was possible. {done}")
-    context.notes.append(f"A backup stands in for the snapshot; it is not restored automatically. {why_no_snapshot}")
+    context.notes.append(f"A backup replaces the snapshot, but is not restored automatically. {why_no_snapshot}")
     return f"{why_no_snapshot} {done}"
 
 
@@ -240,7 +240,7 @@ def _back_up(context: JobContext, pve: PveGuest) -> str:
         hours = context.plan.backup_max_age_hours
         where = " outside the guest itself" if context.plan.served_storages else ""
         missing = f"There is no backup from the last {counted(hours, 'hour')}{where}"
-        reason = f"{missing}, and the order names no storage for a new one"
+        reason = f"{missing}, and the task names no storage for a new one"
         return _continue_unprotected(context, f"{reason} (backup_storage, --backup-storage).")
     return _create_backup(context, pve)
 
@@ -342,7 +342,7 @@ def _continue_unprotected(context: JobContext, reason: str, *, upid: str = "") -
     if context.plan.protect.startswith("require"):
         raise StepFailed(
             Outcome.UNPROTECTED,
-            f"The order requires protection ({context.plan.protect}): {reason} Nothing was changed.",
+            f"The task requires protection ({context.plan.protect}): {reason} Nothing was changed.",
             says_unchanged=True,
             end=StepEnd.NO_WAY_BACK,
         )

@@ -13,19 +13,22 @@ from nanny_ops.protocol.logic import step_end
 from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import GOOD, Outcome
 
-INTERRUPTED = "A package transaction may be incomplete: the next order reports it, and one with 'repair' repairs it."
+INTERRUPTED = (
+    "A package transaction may be incomplete. The next task reports whether it is, and a patch with --repair "
+    "completes it."
+)
 #: What an end adds to the words of the script.
 _OF_END = {
     StepEnd.NO_NETWORK: "Nothing was installed.",
-    StepEnd.INSTALLATION_REPAIRED: "dpkg is in order, without the version that failed.",
-    StepEnd.INSTALLATION_STOPPED_LATE: "It was not rolled back, and the package is left half installed.",
+    StepEnd.INSTALLATION_REPAIRED: "dpkg is in a consistent state, without the version that failed.",
+    StepEnd.INSTALLATION_STOPPED_LATE: "The target was not rolled back, and the package is still half installed.",
 }
 
 
 def _of_end(run_result: RunResult) -> str:
     is_repaired = run_result.end is StepEnd.INSTALLATION_REPAIRED
     if is_repaired and run_result.done and note.read(run_result.done.stdout).report().leaves_half_installed:
-        return "A package that was half installed before this patch still is."
+        return "A package that was half installed before this patch is still half installed."
     return _OF_END.get(run_result.end, "") if run_result.end else ""
 
 
@@ -64,7 +67,7 @@ def of_failed_step(context: JobContext, error: StepFailed) -> str:
 def unproven(context: JobContext) -> str:
     """Return a sentence on the probes that prove nothing, since they could not run before; empty without any."""
     names = ", ".join(probe.unproven(context))
-    return f"Whether it is healthy is unknown, since these probes could not run: {names[:1000]}." if names else ""
+    return f"The target's health is unknown, because these probes could not run: {names[:1000]}." if names else ""
 
 
 def without_restarts(run_result: RunResult) -> str:
@@ -79,10 +82,10 @@ def without_restarts(run_result: RunResult) -> str:
 def _doubt(context: JobContext, run_result: RunResult) -> str:
     """Return why the health of the target is unknown; empty if it is known."""
     if why := context.journal.facts.out_of_sight:
-        return f"Whether it is healthy is unknown. {why}"
+        return f"The target's health is unknown. {why}"
     watch = result.watch(context)
     if watch and watch.result == "unknown":
-        return f"Whether it is healthy is unknown. {watch.reason}"
+        return f"The target's health is unknown. {watch.reason}"
     if run_result.outcome in GOOD and context.journal.begun("probe"):
         return unproven(context)
     return ""

@@ -145,7 +145,7 @@ def _out_of_sight(pve: PveGuest, *, is_worse: bool) -> str:
     try:
         node = pve.anywhere().node
     except ProxmoxError as error:
-        return "" if is_worse else f"This node has lost sight of the guest: {error.message}"
+        return "" if is_worse else f"This node can no longer find the guest: {error.message}"
     return "" if node == pve.node else f"The guest is on node {node} now, and was not checked there yet."
 
 
@@ -174,7 +174,10 @@ def _restore_snapshot(context: JobContext, steps: GuestRollback, protection: Pro
                 _note_discarded(context, protection)
             steps.run(must_run=ran)
         except StepFailed as error:
-            advice = f"It still has the patch; 'nanny-ops snapshot rollback {steps.name}' rolls it back where it is."
+            advice = (
+                f"The updates are still installed; 'nanny-ops snapshot rollback {steps.name}' rolls the guest back on "
+                "its current node."
+            )
             reason = f"The rollback to {steps.name} failed: {error.problem.reason} {advice}"
             has_only_moved = error.end is StepEnd.MOVED and not steps.has_task
             end = StepEnd.BROKEN_AND_MOVED if has_only_moved else None
@@ -201,14 +204,14 @@ def _give_up(steps: GuestRollback, error: ProxmoxError, *, ran: bool) -> str:
         return failure
     if steps.has_task:
         later = " The guest is started once it is free." if ran else ""
-        unknown = f"The rollback to {steps.name} was begun, and its end is unknown: {error.message}"
+        unknown = f"The rollback to {steps.name} was started, but its result is unknown: {error.message}"
         return f"{unknown} {LOCKED_MEANWHILE}{later}"
     if ran:
         with suppress(MachineError, StepFailed):  # the guest starter goes on trying
             steps.start(must_run=True)
     states = {
-        "running": "The guest is running, and still has the patch.",
-        "stopped": "The guest is stopped, and still has the patch.",
+        "running": "The guest is running, and the updates are still installed.",
+        "stopped": "The guest is stopped, and the updates are still installed.",
     }
     return f"{failure} {states.get(steps.pve.left_in(), 'Whether the guest is running is unknown.')}"
 
@@ -232,6 +235,6 @@ def _start(context: JobContext, steps: GuestRollback, *, ran: bool) -> str:
     # The first failure has the cause; later ones often only meet what it has left, such as HA's state "error".
     failures = [failure for failure in errors if not isinstance(failure, ProxmoxUnreachable)]
     if not failures:
-        return f"This node has lost sight of the guest, which may still be stopped: {errors[0].message}{later}"
+        return f"This node can no longer find the guest, which may still be stopped: {errors[0].message}{later}"
     reason = f"Rolled back to {steps.name}, but the guest could not be started: {failures[0].message}{later}"
     raise StepFailed(Outcome.ROLLBACK_FAILED, reason)

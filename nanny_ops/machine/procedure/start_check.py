@@ -123,7 +123,7 @@ def ha_obstacle(
         return ""
     state = ha.state(status)
     if state not in states:
-        cause = HA_STANDSTILL.get(state, "The HA manager is at work on it.")
+        cause = HA_STANDSTILL.get(state, "The HA manager is busy with the guest.")
         return f"The HA state of the {guest} is '{state}'. {cause}"
     try:
         managers = ha_status.read(api)

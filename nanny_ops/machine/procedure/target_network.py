@@ -56,6 +56,6 @@ def _python(pid: int | None, arguments: Sequence[str], seconds: int, stdin: byte
     words = [*entry, sys.executable, *arguments]
     result = run(words, stdin=stdin, timeout=seconds + MARGIN, env=environment, cwd=os.sep, cap=1 << 20)
     if result.exit_code != 0:
-        why = result.stderr.decode("utf-8", "replace").strip()[-200:] or "It took too long."
-        raise MachineError(f"The check in the target's network has failed. {why}")
+        why = result.stderr.decode("utf-8", "replace").strip()[-200:] or "The probe timed out."
+        raise MachineError(f"A probe could not run in the target's network. {why}")
     return result.stdout

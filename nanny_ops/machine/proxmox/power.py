@@ -223,7 +223,7 @@ def _confirm_state(api: Api, guest: Guest, wanted: str, end: TaskEnd, seconds: f
         return
     now = current(api, guest)
     if now.get("status") != wanted:
-        message = f"The task {end.upid.kind} succeeded, but the {guest} is {now.get('status')}."
+        message = f"The Proxmox VE task {end.upid.kind} succeeded, but the {guest} is {now.get('status')}."
         raise TaskFailed(message, log=end.log)
 
 

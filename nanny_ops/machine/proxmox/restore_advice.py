@@ -25,11 +25,11 @@ def command(guest: Guest, conf: Mapping[str, Any], volume: str) -> str:
 
 def losses(guest: Guest, conf: Mapping[str, Any]) -> str:
     """Return the sentences on what a restore destroys, and what it leaves."""
-    text = "That destroys the guest's snapshots, and all that was written to its disks since the backup."
+    text = "The restore destroys the guest's snapshots, and all data written to its disks since the backup."
     bound = bind_keys(conf)
     unsaved = backup_gaps({key: value for key, value in conf.items() if key not in bound})
     if unsaved and guest.kind == "lxc":
-        text += f" It empties {first_of(unsaved, 5)}, which the backup lacks."
+        text += f" The restore empties {first_of(unsaved, 5)}, which the backup lacks."
     elif unsaved:
         text += f" The backup lacks {first_of(unsaved, 5)}."
     if kept := [mount.path for mount in mounts_of(conf) if mount.is_writable]:

@@ -115,7 +115,7 @@ def create(
     end = _run_task(api, task_reader(api, root, name), guest, order, seconds, pace)
     created = next((snapshot for snapshot in list_snapshots(api, guest) if snapshot.name == name), None)
     if created is None:
-        raise TaskFailed(f"The task succeeded, but {guest} has no snapshot {name}.", upid=end.upid)
+        raise TaskFailed(f"The Proxmox VE task succeeded, but {guest} has no snapshot {name}.", upid=end.upid)
     return replace(created, upid=end.upid.text)
 
 
@@ -362,7 +362,9 @@ def _unlock_after(failure: ProxmoxError, api: Api, guest: Guest, name: str, root
 
 
 def _how_to_unlock(guest: Guest) -> str:
-    return f"If it is locked and no task of it runs, run '{guest.program} unlock {guest.vmid}'."
+    return (
+        f"If the guest is locked and no Proxmox VE task is running for it, run '{guest.program} unlock {guest.vmid}'."
+    )
 
 
 def name_for(purpose: str) -> str:

@@ -110,7 +110,7 @@ def follow(
     if succeeded(exit_status):
         warned = _WARNINGS.fullmatch(exit_status)
         return TaskEnd(upid, int(warned[1]) if warned else 0, lines)
-    subject = f"The task {upid.kind} on {upid.node}"
+    subject = f"The Proxmox VE task {upid.kind} on {upid.node}"
     details: dict[str, Any] = {"upid": upid, "exit_status": exit_status, "log": lines[-TAIL:]}
     raise to_error(exit_status, subject, **details) or TaskFailed(f"{subject} failed: {exit_status[:300]}", **details)
 
@@ -153,7 +153,9 @@ def _await_end(api: Api, upid: Upid, seconds: float, pace: Pace, watch: Callable
         if status is not None and status.get("status") != "running":
             return str(status.get("exitstatus", ""))
         if pace.tick() >= until:
-            raise TaskUnfinished(f"The task {upid.kind} on {upid.node} has not ended after {seconds:.0f} s.", upid=upid)
+            raise TaskUnfinished(
+                f"The Proxmox VE task {upid.kind} on {upid.node} did not end within {seconds:.0f} s.", upid=upid
+            )
         pace.sleep(min(pause * (0.75 + pace.random() / 2), max(0.05, until - pace.tick())))
         pause = min(pause * 1.5, MAX_PAUSE)
 

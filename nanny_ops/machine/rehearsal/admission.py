@@ -29,7 +29,7 @@ _HOW = how_to_allow_feature("rehearsals")
 
 def refusal(*reasons: str) -> StepFailed:
     """Return the failure of a rehearsal that has shown nothing."""
-    reason = f"The guest was not rehearsed, and is left as it was. {' '.join(reasons)}"
+    reason = f"The patch was not rehearsed, and the guest was not changed. {' '.join(reasons)}"
     return StepFailed(Outcome.NOT_REHEARSED, reason[:3000], says_unchanged=True)
 
 
@@ -44,9 +44,9 @@ def check_order(context: JobContext) -> PveGuest:
     if context.plan.release_upgrade is None and SCRIPT_MARK not in job.script.split(b"\n"):
         raise refusal("Its script cannot install without a network; of the shipped scripts only that for apt can.")
     if "--repair" in job.argv:
-        raise refusal("A repair would change it before the rehearsal. Order the repair first.")
+        raise refusal("A repair would change the guest before the rehearsal. Run the repair first.")
     if job.images is not None and job.images.update:
-        raise refusal("Updates of container images cannot be rehearsed. Order them separately.")
+        raise refusal("Updates of container images cannot be rehearsed. Update the images separately.")
     return context.pve
 
 
@@ -62,7 +62,10 @@ def check_guest(pve: PveGuest, conf: Conf) -> bool:
     types = {_check_storage(pve, storage, size) for storage, size in needed.items()}
     _check_memory(pve, to_int(conf.get("memory", DEFAULT_MEMORY)))
     if not types <= LINKING and ha.manages(pve.status()):
-        raise refusal("It is locked while ZFS copies it, and if its node failed meanwhile, HA could not recover it.")
+        raise refusal(
+            "The guest is locked while ZFS copies it, and HA could not recover the guest if its node failed during "
+            "that time."
+        )
     if types & COPYING:
         _check_replication(pve)
     return types <= LINKING

@@ -24,19 +24,19 @@ _DROPPED = ("onboot", "startup", "protection")
 def obstacles(conf: Conf) -> Iterator[str]:
     """Yield a sentence for each setting by which a clone could reach something of its original or its node."""
     if not int(conf.get("unprivileged", 0)):
-        yield "It is privileged, so root in its clone could reach the node's devices."
+        yield "The container is privileged, so root in its clone could reach the node's devices."
     for key in sorted(conf):
         if re.fullmatch(r"dev\d+", key):
-            yield f"It has a device of the node ({key}), which its clone would get too."
+            yield f"The container has a device of the node ({key}), which its clone would get too."
         elif key == "hookscript":
-            yield "It has a hook script, which would run on the node for its clone too."
+            yield "The container has a hook script, which would run on the node for its clone too."
         elif key == "lxc":
             names = ", ".join(dict.fromkeys(plain(str(pair[0]))[:40] for pair in conf[key]))
-            yield f"It has raw LXC settings ({names[:200]}), which its clone would get too."
+            yield f"The container has raw LXC settings ({names[:200]}), which its clone would get too."
         elif _DISK.fullmatch(key) and not _VOLUME.match(str(conf[key])):
-            yield f"It mounts a directory or device of the node ({key}), which cannot be cloned."
+            yield f"The container mounts a directory or device of the node ({key}), which cannot be cloned."
         elif not _HARMLESS.fullmatch(key):
-            yield f"It has the setting '{plain(key)[:40]}', whose effect on a clone is not known."
+            yield f"The container has the setting '{plain(key)[:40]}', whose effect on a clone is not known."
 
 
 def disks(conf: Conf) -> list[tuple[str, int]]:

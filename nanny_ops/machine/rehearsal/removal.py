@@ -95,7 +95,7 @@ class _Removal:
             if not kinds:
                 return
             if self.node.pace.tick() >= self.until:
-                raise GuestLocked(f"The task {kinds[0]} of guest {vmid} is still running.")
+                raise GuestLocked(f"The Proxmox VE task {kinds[0]} of guest {vmid} is still running.")
             self.node.pace.sleep(PAUSE)
 
     def _free_original(self) -> None:

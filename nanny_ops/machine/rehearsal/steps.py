@@ -33,7 +33,7 @@ CHECK, DOWNLOAD, CLONE, BOOT, SCRIPT, REBOOT, PROBE, REMOVE = REHEARSAL_STEPS
 #: Outcomes of a download that a patch would have had too.
 _OF_ANY_PATCH = (Outcome.BLOCKED, Outcome.QUARANTINED, Outcome.DISK_FULL, Outcome.UNTESTED, Outcome.CANCELLED)
 _OWN = (Outcome.NOT_REHEARSED, Outcome.REHEARSAL_FAILED, Outcome.CANCELLED)
-_ONLY_A_TRY = "This was a try in the search for a suspect; the guest is left as it was."
+_ONLY_A_TRY = "This was a test installation in the search for the faulty update; the guest was not changed."
 
 
 @dataclass(frozen=True)

@@ -60,7 +60,7 @@ class Trial:
             reboot.reboot(clone)
         except StepFailed as error:
             raise _unless_cancelled(
-                error, admission.refusal("Its unchanged clone did not boot.", str(error))
+                error, admission.refusal("The clone did not boot, even before the updates were installed.", str(error))
             ) from error
         clone.journal.note(rebooted=False)
         for _ in range(LOOKS):
@@ -75,7 +75,9 @@ class Trial:
         unproven = [*_missing(before, now), *self._not_tried(now)]
         context.journal.note(unproven=[plain(name)[:512] for name in unproven[:MAX_NAMES]])
         return (
-            f"Not working without a network: {profile.listed(unproven, ', ')}." if unproven else "It serves the same."
+            f"Not working without a network: {profile.listed(unproven, ', ')}."
+            if unproven
+            else "The clone provides the same services as the guest."
         )
 
     def change(self, arguments: Sequence[str]) -> str:
@@ -87,7 +89,7 @@ class Trial:
         if done.outcome in _BROKEN:
             raise self._not_installed(done)
         if done.outcome is Outcome.CANCELLED:
-            raise StepFailed(done.outcome, "The order was cancelled.")
+            raise StepFailed(done.outcome, "The task was cancelled.")
         # A hook of apt that needs the network makes a complete installation partial.
         is_complete = done.outcome is Outcome.PARTIAL and changed == self._context.journal.facts.downloaded
         if done.outcome is not Outcome.OK and not is_complete:
@@ -120,7 +122,7 @@ class Trial:
             self._context.remember(evidence=clone.journal.facts.evidence, suspects=clone.journal.facts.suspects)
             raise self._broken(" ".join(reasons))
         if watch is None or watch.result != "healthy":
-            raise admission.refusal("Whether its clone is healthy is unknown.", watch.reason if watch else "")
+            raise admission.refusal("The clone's health is unknown.", watch.reason if watch else "")
         self._context.journal.note(rehearsal="passed")
         return "The clone is as healthy as before."
 
@@ -134,7 +136,7 @@ class Trial:
 
     def _broken(self, reason: str) -> StepFailed:
         self._context.remember(rehearsal="broken", clone_failure=reason[:3000])
-        text = f"The change broke a clone, so the guest is left as it was. {reason[:3000]}"
+        text = f"The change broke a clone, so the guest was not changed. {reason[:3000]}"
         return StepFailed(Outcome.REHEARSAL_FAILED, text, says_unchanged=True)
 
     def _not_tried(self, look: Look) -> list[str]:

@@ -52,7 +52,7 @@ def _admit(context: JobContext, found: ReadinessReport, upgrade: ReleaseUpgrade)
     """Record the readiness, and raise StepFailed unless it allows the upgrade."""
     context.journal.note(readiness=found)
     if found.distribution == "debian" and found.release == upgrade.to:
-        return f"It has Debian {upgrade.to}."
+        return f"The guest runs Debian {upgrade.to}."
     if not found.upgradable or found.next_release != upgrade.to:
         has = f"{found.distribution} {found.release}".strip() or "a system that cannot be read"
         why = " ".join(check.text for check in found.checks if check.level == "unknown")
@@ -63,8 +63,8 @@ def _admit(context: JobContext, found: ReadinessReport, upgrade: ReleaseUpgrade)
         names = list(dict.fromkeys(check.name for check in refusals))
         remedies = f"'nanny-ops release-upgrade show {context.job.vmid}' has the remedies."
         options = " ".join(f"--override {name}" for name in names)
-        state = f"It is not ready for Debian {upgrade.to}: {', '.join(names)}."
-        raise _refusal(f"{state} {remedies} To upgrade all the same, give {options}.")
+        state = f"The guest is not ready for Debian {upgrade.to}: {', '.join(names)}."
+        raise _refusal(f"{state} {remedies} To upgrade anyway, give {options}.")
     overridden = list(dict.fromkeys(check.name for check in found.refusals([])))
     context.journal.note(overridden=overridden)
     return f"Overridden: {', '.join(overridden)}." if overridden else "There is no known obstacle."
@@ -86,6 +86,6 @@ def _download(context: JobContext, checked: readiness.Checked, upgrade: ReleaseU
         return f"{counted(len(packages), 'package is', 'packages are')} ready to install."
     outcome = Outcome.REFUSED if result.done and result.done.exit_code == REFUSES else result.outcome
     if outcome is Outcome.CANCELLED:
-        raise StepFailed(outcome, "The order was cancelled during the download.", says_unchanged=True)
+        raise StepFailed(outcome, "The task was cancelled during the download.", says_unchanged=True)
     reason = f"The download failed, before any change. {result.reason}"
     raise StepFailed(outcome, reason, says_unchanged=True)

@@ -63,7 +63,7 @@ def _other_snapshots(pve: PveGuest) -> Iterator[Check]:
     if patterns := series.get(str(pve.vmid)):
         text = f"Another tool makes ZFS snapshots of its disks ({', '.join(patterns)}); the next prevents a rollback."
         yield found(
-            "other-snapshots", "attention", text, "Exclude its disks in that tool while you may want to go back."
+            "other-snapshots", "attention", text, "Exclude its disks in that tool while you may want to roll back."
         )
 
 

@@ -11,8 +11,8 @@ from nanny_ops.protocol.text.plural import counted
 
 _HOW = {
     "debian": "Follow Debian's release notes; never skip a release.",
-    "ubuntu": "Make a snapshot, and run do-release-upgrade in the guest.",
-    "alpine": "Make a snapshot, name the new branch in /etc/apk/repositories, and follow Alpine's release notes.",
+    "ubuntu": "Take a snapshot, and run do-release-upgrade in the guest.",
+    "alpine": "Take a snapshot, name the new branch in /etc/apk/repositories, and follow Alpine's release notes.",
 }
 
 

@@ -73,7 +73,9 @@ def wait(context: JobContext) -> RunResult | None:
     except StepFailed as error:
         if error.problem.outcome is Outcome.CANCELLED:
             context.remember(repair_wait=None)
-            return RunResult(Outcome.CANCELLED, f"It was cancelled while it waited for a repair. {cause.reason}")
+            return RunResult(
+                Outcome.CANCELLED, f"The upgrade was cancelled while it was waiting for a repair. {cause.reason}"
+            )
         failure = Failure(cause.outcome, f"{cause.reason} {error.problem.reason}")
     except OSError as error:  # without its journal the job cannot go on, but it can go back
         context.log(error)
@@ -121,7 +123,7 @@ def _describe(context: JobContext, failure: RunResult, run_result: RunResult) ->
     if run_result.outcome not in GOOD:
         yield run_result.reason
     if facts.suspects:
-        yield f"Suspects: {first_of([suspect.name for suspect in facts.suspects], NAMED)}."
+        yield f"Suspected updates: {first_of([suspect.name for suspect in facts.suspects], NAMED)}."
     yield from (f'{saved.subject} said: "{saved.line}"' for saved in facts.evidence if saved.line)
 
 

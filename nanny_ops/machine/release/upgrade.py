@@ -22,7 +22,7 @@ _UNTOUCHED = ("blocked", "quarantined")
 HALF_DONE = "The upgrade stopped halfway, which leaves packages of both releases."
 #: The exit code of a script that has installed everything, when a prepared repair has failed.
 REPAIR_FAILED = 10
-NOT_REPAIRED = "The new release is installed, but a prepared repair has failed."
+NOT_REPAIRED = "The new release is installed, but a prepared repair failed."
 
 
 class Upgrade(Workflow):
@@ -80,7 +80,7 @@ class Upgrade(Workflow):
         context, resumed = self.context, repair.resume(self.context)
         failure = None
         if resumed.outcome is Outcome.CANCELLED:
-            failure = RunResult(Outcome.CANCELLED, "The order was cancelled while its installation was continued.")
+            failure = RunResult(Outcome.CANCELLED, "The task was cancelled while its installation was continued.")
         elif resumed.done is None or resumed.outcome in UNREACHABLE or _is_untouched(resumed):
             failure = RunResult(Outcome.UNHEALTHY, f"The installation could not be continued. {resumed.reason}")
         else:
@@ -98,7 +98,8 @@ class Upgrade(Workflow):
         if not context.journal.facts.rebooted:
             attempt = context.journal.ended(reboot.STEP)
             reason = (
-                f"{reason} It was not rebooted, so whether it boots is unknown. {attempt.reason if attempt else ''}"
+                f"{reason} The guest was not rebooted, so it is unknown whether it boots. "
+                f"{attempt.reason if attempt else ''}"
             )
             return replace(final, outcome=Outcome.NOT_REBOOTED, reason=reason)
         step = context.journal.ended(network.STEP)

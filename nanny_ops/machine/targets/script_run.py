@@ -53,7 +53,7 @@ UNREACHABLE = (
 
 
 #: The reason reported for a script that cannot be stopped because its target does not respond.
-_STOP_REASONS = {Outcome.TIMED_OUT: "The script's time limit was reached", Outcome.CANCELLED: "The order was cancelled"}
+_STOP_REASONS = {Outcome.TIMED_OUT: "The script's time limit was reached", Outcome.CANCELLED: "The task was cancelled"}
 _MAY_CONTINUE = (
     "but the script could not be ended: its target does not answer, for example if a backup has frozen it, "
     "or keeps the script alive. When the target resumes, so does the script, until its own time limit."
@@ -216,7 +216,7 @@ class ScriptRun:
             result, call.timeout, stopping.cancel.requested, lambda: problem or self.target.explain(result)
         )
         if outcome is Outcome.TIMED_OUT and stopping.silence.longest > call.timeout / 2:
-            reason += f" It had printed nothing for its last {stopping.silence.longest:.0f} s."
+            reason += f" The script had printed nothing for its last {stopping.silence.longest:.0f} s."
         try:
             if outcome in (Outcome.TIMED_OUT, Outcome.CANCELLED):
                 self.target.halt(call.job_id)
@@ -317,7 +317,7 @@ def evaluate(
 ) -> tuple[Outcome, str]:
     """Return the outcome and reason of a run."""
     if cancelled:
-        return Outcome.CANCELLED, "The order was cancelled; the script and its children were ended."
+        return Outcome.CANCELLED, "The task was cancelled; the script and its children were ended."
     if result.timed_out or (result.seconds >= limit and result.exit_code in ENDED_BY_TIMEOUT):
         return Outcome.TIMED_OUT, f"The script was ended after {limit} s with all its children."
     if result.exit_code != 0:

@@ -80,7 +80,7 @@ def _try_lock(descriptor: int, mode: int) -> bool:
 def _refusal(folder: Path, name: str) -> VerbRefused:
     by_name = holders(folder)
     label = {MACHINE: "this machine", HOST: "the host"}.get(name, f"guest {name}")
-    subject = by_name.get(name) or ", ".join(sorted(set(by_name.values()))) or "another order"
+    subject = by_name.get(name) or ", ".join(sorted(set(by_name.values()))) or "another task"
     return VerbRefused(f"{subject} is running on {label}; only one runs at a time.", outcome=Outcome.BLOCKED.value)
 
 

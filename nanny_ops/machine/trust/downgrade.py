@@ -24,7 +24,7 @@ def refusal(policy: Policy, job: ScriptJob) -> str:
     scripts: list[ScriptJob | HookScript] = [job, *(plan.hooks if plan else ())]
     for script in scripts:
         if MARK in script.script and any(argument.startswith(_OF_THE_JOB) for argument in script.argv):
-            return "An order cannot give a script --downgrade or --save-packages; use 'nanny-ops patch downgrade'."
+            return "A task cannot give a script --downgrade or --save-packages; use 'nanny-ops patch downgrade'."
     if plan is None or plan.downgrade is None:
         return ""
     has_applications = (job.images and job.images.update) or (job.updaters and job.updaters.run)

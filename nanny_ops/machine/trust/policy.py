@@ -141,7 +141,7 @@ class Policy:
     def refuses_rollbacks(self) -> str:
         """Return why no guest may be rolled back on order; empty if that is allowed as a patch is."""
         if not self.ordered_rollbacks:
-            return "The local policy does not allow ordered rollbacks (ordered_rollbacks = false)."
+            return "The local policy does not allow rollbacks on request (ordered_rollbacks = false)."
         if self.modes is not None and "apply" not in self.modes:
             return "The local policy does not allow the mode apply."
         limited = self.scripts is not None or self.signatures == OFFLINE or self.threshold > 1
@@ -265,8 +265,8 @@ def _sorted(words: Collection[str] | None) -> list[str] | None:
 def _no_operation(operation: str) -> str:
     if operation == RELEASE_UPGRADE:
         how = how_to_allow_feature("release-upgrades")
-        return f"The local policy does not allow orders of the kind {operation}. {how}"
-    return f"The local policy does not allow orders of the kind {operation}; only the owner can allow them."
+        return f"The local policy does not allow tasks of the kind {operation}. {how}"
+    return f"The local policy does not allow tasks of the kind {operation}; only the owner can allow them."
 
 
 def _times(path: str, texts: list[str], zone: str) -> Times:

@@ -148,7 +148,7 @@ def _copy_verified(order: StageUpdate, target: Path, free: int, uid: int | None)
             checksum.update(chunk)
             copy.write(chunk)
     if checksum.hexdigest() != order.sha256:
-        raise refusal("The archive is not the one whose SHA-256 was ordered.", Outcome.CHECKSUM_MISMATCH)
+        raise refusal("The archive is not the one whose SHA-256 was requested.", Outcome.CHECKSUM_MISMATCH)
 
 
 def _install(
@@ -158,7 +158,7 @@ def _install(
     unpack(work / "archive", tree)
     version = read_manifest((tree / MANIFEST).read_bytes())
     if version != order.version:
-        raise refusal(f"The archive holds version {version}, but {order.version} was ordered.")
+        raise refusal(f"The archive holds version {version}, but {order.version} was requested.")
     keep = {versions.current, name}
     _check_unused(versions, keep, processes)
     versions.prune(keep)

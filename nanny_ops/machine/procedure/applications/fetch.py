@@ -40,7 +40,7 @@ class Fetcher:
     def new(self, service: Service, digest: str) -> Pulled:
         """Pull a digest, or without one the newest image of the service's tag."""
         if digest and not DIGEST.fullmatch(digest):
-            raise MachineError("The order's digest is malformed.")
+            raise MachineError("The task's digest is malformed.")
         old, tag = self.running(service), pull.waiting_tag(service.image)
         if (origin := self.found.origins.get(old.id)) and origin.repositories is None:
             # The store has not told where the image is from, so the registry must know it. That downloads nothing.
@@ -64,7 +64,7 @@ class Fetcher:
         pulled = self._pull(Request(service=service, old=running, digest=digest, tag=tag, room=self._rooms[running.id]))
         if pulled.details.id != image_id:
             why = pulled.reason.rstrip(".") or "the registry has sent another image"
-            advice = "Order this again once it can, or name an older tag in the Compose file."
+            advice = "Start the task again once the image can be pulled, or set an older tag in the Compose file."
             raise MachineError(f"The previous {service.image} is gone, and cannot be pulled: {why}. {advice}")
 
     def why_left(self, service: Service, new: Pulled) -> str:
@@ -115,6 +115,6 @@ class Fetcher:
         context = self.context
         context.check_cancelled()
         if (seconds := min(PULL_SECONDS, round(self.until - context.pace.tick()))) < 1:
-            raise MachineError("The other pulls have used up the order's time.")
+            raise MachineError("The other pulls used up the time limit of the task.")
         context.journal.note(waiting_tags=sorted({*context.journal.facts.waiting_tags, *request.tags}))
         return pull.pull(context.target, self.found, request, seconds)

@@ -80,7 +80,7 @@ def _files_of(item: Member, owner: Member, everything: Sequence[Files]) -> Files
     elif item.state == "paused":
         why = "it is paused."
     elif files.why:
-        why = f"its project {files.name} is left. {files.reason}"
+        why = f"its project {files.name} is skipped. {files.reason}"
     elif files.definitions[item.service].shares("container") & {owner.id, owner.id[:12]}:
         why = f"its files name that container by its ID. Name it {owner.name} there."
     else:

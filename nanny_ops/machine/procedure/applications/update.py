@@ -102,7 +102,7 @@ def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool)
         raise _own_fault(context, reason) if recreation.is_at_fault(context) else StepFailed(Outcome.UNHEALTHY, reason)
     try:
         if damage := _patiently(context, lambda: aftercare.damage(target, before, context.job.job_id)):
-            raise _own_fault(context, f"The recreation has not kept the containers: {damage}")
+            raise _own_fault(context, f"The containers were not recreated with the same settings: {damage}")
         restarted = addresses.refresh(target, before, read_members)
     except MachineError as error:
         raise _own_fault(context, f"The recreation could not be finished. {error.message}") from error
@@ -113,7 +113,7 @@ def _recreate(context: JobContext, works: list[ProjectWork], *, was_begun: bool)
 def _own_fault(context: JobContext, reason: str) -> StepFailed:
     """Return the failure of a recreation, and keep the watch from suspecting the images."""
     context.remember(recreation_at_fault=True, changed_images=[])
-    return StepFailed(Outcome.UNHEALTHY, f"{reason.rstrip('.')}. No image is to blame.")
+    return StepFailed(Outcome.UNHEALTHY, f"{reason.rstrip('.')}. No image caused the failure.")
 
 
 def failure(context: JobContext) -> tuple[Outcome, str] | None:

@@ -112,13 +112,13 @@ def _try(context: JobContext, entry: Entry, first: Breakdown) -> str:
     if back.outcome not in _INSTALLED:
         if back.done is not None and note.read(back.done.stdout).refusal:
             return f"{source} could not be downgraded: {note.read(back.done.stdout).refusal}"
-        raise StepFailed(Outcome.UNHEALTHY, f"The downgrade of {source} has failed. {back.reason}")
+        raise StepFailed(Outcome.UNHEALTHY, f"The downgrade of {source} failed. {back.reason}")
     context.journal.note(downgraded=[entry.update])
     if _passes_check(context):
         changed = context.journal.facts.changed_packages
         context.remember(changed_packages={name: new for name, new in changed.items() if not entry.update.has(name)})
         return ""
-    in_vain = f"The failure has outlasted a downgrade of {source}"
+    in_vain = f"The failure persisted after a downgrade of {source}"
     again = _reversed(entry, note.read(back.done.stdout if back.done else b""))
     if again is None or _install(context, again, first).outcome not in _INSTALLED:
         raise StepFailed(Outcome.UNHEALTHY, f"{in_vain}, and that update could not be installed again.")

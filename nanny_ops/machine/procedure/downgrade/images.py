@@ -46,7 +46,9 @@ def plan(
                 fetcher.previous(services[one.service], one.image_id, one.digest)
     planned = [one for work in works for one in work.updates]
     if idle := sorted({one.image for one in updates} - {one.image for one in planned}):
-        advice = "Start its service and order this again; for a job, also name the image that waits for it."
+        advice = (
+            "Start the service and request the downgrade again; for a job, also specify the image that waits for it."
+        )
         raise MachineError(f"No service runs {first_of(idle, 3)}. {advice}")
     if stopped := [f"{one.project}/{one.service}" for one in updates if not any(map(partial(_is_same, one), planned))]:
         context.notes.append(f"Stopped, and left with their present image: {first_of(stopped, 5)}.")

@@ -41,7 +41,7 @@ def check(context: JobContext, order: Downgrade) -> str:
     entries, _, _ = _choose(context, order)
     _choose_images(context, order)
     versions = downgrade.old_versions([*(entry.update for entry in entries), *context.journal.facts.chosen_images])
-    return f"The node's record allows going back to {versions}." if versions else "No update is downgraded."
+    return f"The node's record allows a downgrade to {versions}." if versions else "No update is downgraded."
 
 
 def begin(context: JobContext, order: Downgrade) -> list[str]:
@@ -52,7 +52,9 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
     is_protected = facts.protection is not None and facts.protection.kind != "none" and facts.protection.ours
     if not is_protected and any(update.is_vendor_release for update in updates):
         why = f" {facts.protection.why_not}" if facts.protection and facts.protection.why_not else ""
-        raise _refused(f"A vendor's release goes back only after a new snapshot or backup.{why}", Outcome.UNPROTECTED)
+        raise _refused(
+            f"A vendor's release is only downgraded after a new snapshot or backup.{why}", Outcome.UNPROTECTED
+        )
     if order.is_search_step:
         search_step.look_before(context)
     if order.images:
@@ -67,7 +69,7 @@ def begin(context: JobContext, order: Downgrade) -> list[str]:
         return []
     options = arguments.to_install(context, [*entries, *restoring.reversed_entries(context, restored, state)])
     if not any(option.startswith("--downgrade=") for option in options):  # the script would install all updates
-        raise _refused("The packages of this order are no longer installed.")
+        raise _refused("The packages of this task are no longer installed.")
     return [*options, *(_step_options(context, entries) if order.is_search_step else ())]
 
 
@@ -82,7 +84,7 @@ def without_script(context: JobContext) -> RunResult:
     done = ProcessResult(argv=(), exit_code=0, stdout=b"[]\n", stderr=b"")
     (context.directory / "stdout").write_bytes(done.stdout)
     (context.directory / "stderr").write_bytes(done.stderr)
-    return RunResult(Outcome.NOTHING_TO_DO, "No package goes back, so the script was not run.", done)
+    return RunResult(Outcome.NOTHING_TO_DO, "No package needs a downgrade, so the script was not run.", done)
 
 
 def judged(context: JobContext, run_result: RunResult) -> RunResult:
@@ -116,7 +118,7 @@ def _choose(context: JobContext, order: Downgrade) -> tuple[list[Entry], list[En
     if has_only_images(context):
         return [], [], Installed({}, set())
     if MARK not in context.job.script:
-        raise _refused("The script of this order cannot downgrade; only apt.sh of 0.7.0 or later can.")
+        raise _refused("The script of this task cannot downgrade; only apt.sh of 0.7.0 or later can.")
     if order.is_search_step and STEP_MARK not in context.job.script:
         raise _refused(
             "A search needs the apt.sh of this agent or a later one. Allow that script in the node's policy."
@@ -185,7 +187,7 @@ def _begin_images(context: JobContext, order: Downgrade) -> None:
     keys = {(one.source, one.patch_id) for one in facts.chosen_images}
     chosen = [one for one in stored.read() if (one.update.source, one.update.patch_id) in keys]
     if system and any(one.system not in ("", system) for one in chosen):
-        raise _refused("Another system has taken the place of the one that was patched.")
+        raise _refused("The patched system was replaced by another system.")
     planned = [one for work in facts.image_work for one in work.updates]
     if not order.is_search_step:
         stored.forget_earlier_images(planned)
@@ -220,7 +222,7 @@ def _require_allowed(
             raise _refused(refusal.text)
     for update in updates:
         if order.patch_ids and update.patch_id not in order.patch_ids:
-            raise _refused(f"Another patch has installed the present version of {update.source}; order it again.")
+            raise _refused(f"Another patch has installed the present version of {update.source}; start the task again.")
 
 
 def _refused(reason: str, outcome: Outcome = Outcome.REFUSED) -> StepFailed:

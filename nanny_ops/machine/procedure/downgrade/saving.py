@@ -85,7 +85,7 @@ def cautions(context: JobContext, stdout: bytes) -> list[Caution]:
     for entry in of_run(context, stdout):
         for why in {package.not_saved for package in entry.update.packages} - {"", UNSUPPORTED}:
             sources[why].append(entry.update.source)
-    start = "A careful patch would not save" if context.job.dry_run else "The patch has not saved"
+    start = "A patch would not save" if context.job.dry_run else "The patch did not save"
     found = []
     for why, names in sorted(sources.items()):
         listed = first_of(names, NAMED)

@@ -125,7 +125,7 @@ def _note_in_period(context: JobContext, stdout: bytes, restored: Sequence[Entry
             store.write(_with_images(period, restored))
     except (MachineError, OSError) as error:
         context.log(error)
-        context.notes.append("The step could not be added to the observation period of the last patch.")
+        context.notes.append("The step could not be added to the monitoring period of the last patch.")
 
 
 def _with_images(period: Period, restored: Sequence[Entry]) -> Period:

@@ -205,9 +205,9 @@ class Judgement:
         self.findings = []  # those of an earlier look may be over by now
         if stopped:
             self.result = "broken"
-            self.reason = "The guest has stopped."
+            self.reason = "The guest stopped."
         else:
-            self.give_up(f"Its services cannot be read. {why}")
+            self.give_up(f"The state of the services could not be read. {why}")
 
     def give_up(self, why: str) -> None:
         """End as unknown, since there is nothing to compare."""

@@ -32,7 +32,7 @@ _SUBJECTS = (
     *_OF_NEXT_START,
     "connections and logs",
     "databases and sockets",
-    "its own checks",
+    "the custom checks",
     "the processes behind its ports",
     "its network",
     "containers",
@@ -383,7 +383,7 @@ def _why_unread(subject: str, answer: QueryResult) -> str:
     if answer.code is None:
         return answer.output
     if answer.timed_out:
-        return f"The reading of {subject} took too long."
+        return f"Reading {subject} took too long."
     if not answer.complete:
         return f"The reading of {subject} is too large."
     if answer.code:

@@ -67,7 +67,7 @@ class Relapses:
             if count.relapses == earlier.relapses or (count.relapses == 1 and not count.works):
                 continue
             answer = f"gave {pages.describe(result)}" if count.kind == "page" else f"was {result}"
-            predicate = f"fails now and then: it {answer} at {count.failures} of {count.looks} looks"
+            predicate = f"fails intermittently: it {answer} in {count.failures} of {count.looks} samples"
             # A check may measure something that hovers around its limit, such as the load.
             weight: Weight = "lost" if count.kind == "page" and count.relapses >= OFTEN else "weak"
             yield loss(item, "unsteady", predicate, weight, WRONG * min(count.relapses, 2))

@@ -76,12 +76,12 @@ def _look_once(context: JobContext) -> tuple[list[str], list[SavedEvidence]]:
     """Return a sentence for each service that fails, and what these say."""
     stored = context.journal.facts.baseline
     if stored is None:
-        return ["Its services were not read before, so which of them fail is unknown."], []
+        return ["The services were not read before the patch, so it is unknown which services failed."], []
     before = msgspec.convert(stored, Baseline).before
     try:
         now = look.parse(target_query.run_queries(context.target, look.queries(before, test_stopped=True)))
     except MachineError as error:
-        return [f"Which of its services fail is unknown. {error.message}"], []
+        return [f"It is unknown which services failed. {error.message}"], []
     findings: dict[str, Finding] = {}
     for finding in _findings(before, now):
         findings.setdefault(finding.unit, finding)

@@ -62,7 +62,9 @@ class Watcher:
         is_uncompared = self._baseline is None and bool(context.plan.verifies)
         self._needs_first_look = self._is_wanted and (stage == "before" or is_uncompared)
         if self._baseline and self._baseline.unread:
-            self._end_without_look(f"Its services could not be read before the patch. {self._baseline.unread}")
+            self._end_without_look(
+                f"The state of the services could not be read before the patch. {self._baseline.unread}"
+            )
         elif self._is_wanted and is_uncompared:
             self._end_without_look(NOT_ON_THIS_NODE)
 
@@ -211,7 +213,7 @@ class Watcher:
         if names := judgement.to_start():
             judgement.course.started.update(names)
             target_query.run_queries(self._context.target, [shell.query("start", *names, seconds=90, max_output=1)])
-            self._context.notes.append(f"Found down, and started once more: {profile.listed(names, ', ')}.")
+            self._context.notes.append(f"Found stopped, and started again: {profile.listed(names, ', ')}.")
         if names := [name for name in judgement.to_restart() if self._baseline and not self._baseline.spares(name)]:
             judgement.course.ports.restarted.update(names)
             query = shell.query("start", "--running", *names, seconds=90, max_output=1)
@@ -228,7 +230,7 @@ class Watcher:
         names = [name for name in judgement.to_remedy if name in answer.output.splitlines()]
         judgement.note_restarts(names, context.pace.tick())
         if names:
-            context.notes.append(f"Restarted, since a function was lost: {profile.listed(names, ', ')}.")
+            context.notes.append(f"Restarted after a failed health check: {profile.listed(names, ', ')}.")
 
     def _mark_step(self, judgement: Judgement) -> None:
         """Begin the step ``watch`` once all services are back, which lets the next guest begin, and end it."""

@@ -75,7 +75,7 @@ def obstacle_of_order(pve: PveGuest, target: Target | None, record: Record | Non
     seen them, which was unchanged; otherwise no rollback would have been ordered.
     """
     if record is None:
-        return "It is not rolled back, since another node has the record of its data outside the snapshot."
+        return "The guest is not rolled back, because the record of its data outside the snapshot is on another node."
     return why_no_rollback([], _compare(record, record.stamps | _read(pve, target, record)))
 
 

@@ -18,7 +18,7 @@ from nanny_ops.protocol.text.plural import first_of
 PATIENCE, PAUSE = 120.0, 5.0
 #: Pins that a result names.
 NAMED = 5
-FORBIDDEN = "The node's policy forbids new pins, so apt in the guest may install the undone updates again."
+FORBIDDEN = "The node's policy forbids new pins, so apt in the guest may install the rolled-back updates again."
 
 
 class Settled(NamedTuple):
@@ -43,7 +43,7 @@ def settle(jobs_dir: Path, job: RollbackJob, inside: Callable[[], Commands], pac
         return Settled([], pin_file.failure(error))
     with suppress(OSError):  # the check that follows each rollback stores them too
         record.note_seen(pins)
-    remarks = [f"Pinned in its apt: {first_of(pins, NAMED)}."] if pins else []
+    remarks = [f"Pinned in the guest's apt: {first_of(pins, NAMED)}."] if pins else []
     remarks += warnings
     return Settled(pins, " ".join(remarks if content.add else [FORBIDDEN, *remarks]))
 

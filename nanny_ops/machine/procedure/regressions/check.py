@@ -23,9 +23,9 @@ from nanny_ops.protocol.regression import FAILS, MAX_ENTRIES, RegressionCheck
 from nanny_ops.protocol.text.plural import counted
 
 NO_RECORD = "This node has no record of the target's state before its patch."
-REPLACED = "Another system has taken the place of the one that was patched."
+REPLACED = "The patched system was replaced by another system."
 FORBIDDEN = "This node's policy allows no patch of the target, and so no regression check."
-LOGS_FORBIDDEN = "Its logs were not read: another node has patched it, and this node's policy limits investigations."
+LOGS_FORBIDDEN = "The logs were not read: another node patched the guest, and this node's policy limits investigations."
 
 
 @dataclass
@@ -41,7 +41,7 @@ def alone(context: JobContext) -> RunResult:
     record(context)
     result = context.journal.facts.regression_check
     if result is None or context.cancelled:
-        return RunResult(Outcome.CANCELLED, "The order was cancelled.")
+        return RunResult(Outcome.CANCELLED, "The task was cancelled.")
     failing = [one for one in result.regressions if one.state == FAILS]
     summary = f"The regression check found {counted(len(failing), 'failure')}."
     sentences = [summary, *result.unread] if failing or not result.unread else result.unread
@@ -134,7 +134,7 @@ def _require_sight(context: JobContext) -> None:
     """Raise MachineError for a guest that is off, moving or busy, whose state says nothing about its patch."""
     seen = sight.look(context.pve)
     if seen.is_stopped or context.journal.facts.was_stopped:
-        raise MachineError("The guest is stopped, so it was not looked at.")
+        raise MachineError("The guest is stopped, so it was not checked.")
     if why := seen.moved or seen.busy:
         raise MachineError(why)
 

@@ -193,5 +193,5 @@ def _with_evidence(
         except MachineError as error:
             unread.append(f"{symptom.regression.text} {error.message}")
     if rest := observed[MAX_SEARCHES:]:
-        unread.insert(0, f"The next check will look into {counted(len(rest), 'further symptom')}.")
+        unread.insert(0, f"The next regression check will examine {counted(len(rest), 'further symptom')}.")
     return found

@@ -86,7 +86,9 @@ def after_patch(context: JobContext, packages: Sequence[PackageChange], *, updat
             context.remember(regression_check=RegressionCheck(patch_ids=[baseline.order_id]))
     except OSError as error:  # the result of the patch matters more
         context.log(error)
-        context.notes.append(f"The target is not observed further, since the node cannot write: {error.strerror}.")
+        context.notes.append(
+            f"The target is no longer monitored, because the node could not write its record: {error.strerror}."
+        )
 
 
 def _is_idle(context: JobContext) -> bool:
@@ -212,7 +214,9 @@ def _with_last_week(context: JobContext, new: Period) -> Period:
         sound = [one for one in new.good_days.events if one.key not in known and not one.counts.bad]
         return replace(new, good_days=events.with_events(counted.good_days, sound))
     if not counted.is_read:
-        context.notes.append("Its logs could not be compared with the days before the updates of other installers.")
+        context.notes.append(
+            "The logs could not be compared with the days before the updates that were installed outside nanny-ops."
+        )
     # An upgrade by hand may be a part of setting the target up, whose edits would then explain each later symptom.
     return replace(new, foreign=[one for one in new.foreign if one.is_unattended])
 

@@ -162,8 +162,8 @@ def _restarted(unit: Unit, keeper: str) -> Symptom:
         service=unit.name,
         since=stamp(unit.started),
         last_at=stamp(unit.started),
-        text=f"{keeper} has restarted {unit.name} {counted(unit.restarts, 'time')}.",
-        before="Before the patch, it had needed no restart.",
+        text=f"{keeper} restarted {unit.name} {counted(unit.restarts, 'time')}.",
+        before="Before the patch, the service needed no restart.",
         failures=unit.restarts,
     )
     return Symptom(bounded(regression))
@@ -184,7 +184,7 @@ def _run_probes(context: JobContext, period: Period, now: Look) -> tuple[list[Sy
             since=stamp(now.time),
             last_at=stamp(now.time),
             text=f"The probe '{result.name}' fails: {result.reason}",
-            before="It passed at the end of the patch.",
+            before="The probe passed at the end of the patch.",
             failures=1,
         )
         failed.append(Symptom(bounded(regression)))

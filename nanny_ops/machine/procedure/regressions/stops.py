@@ -56,7 +56,7 @@ def on_purpose(target: Commands, before: Look, now: Look) -> set[str]:
 def _ask(target: Commands, queries: list[Query]) -> list[QueryResult]:
     answers = target_query.run_queries(target, queries[:MAX_ASKED])
     if any(one.code is None or one.timed_out for one in answers):
-        raise MachineError("A service is down, and it could not be read whether somebody has stopped it.")
+        raise MachineError("A service is down, and it is unknown whether someone stopped it on purpose.")
     return answers
 
 

@@ -74,7 +74,7 @@ def judge(evidence: Evidence) -> UpdaterRun:
     has_declined = cause.why == "refused" or (evidence.ended.exit_code == 0 and cause.why in _BEFORE_ANY_CHANGE)
     is_idle = has_declined and not move and not packages and evidence.after is not None
     if evidence.old.package and is_idle:  # the application does not depend on the updater that has declined
-        result = replace(result, why="only_packages", reason=f"Its updater has done nothing. {reason}"[:1024])
+        result = replace(result, why="only_packages", reason=f"The updater changed nothing. {reason}"[:1024])
     return UpdaterRun(
         result=replace(result, old_version=old_version, version=version),
         has_ended=True,
@@ -118,14 +118,14 @@ def _failure(evidence: Evidence, *, has_moved: bool) -> Cause | None:
     errors = transcript.errors(ended.lines)
     if ended.exit_code != 0:
         why = "refused" if is_community and ended.exit_code in REFUSALS else "failed"
-        otherwise = Cause(why, f"Its exit code is {ended.exit_code}. {transcript.last_words(ended.lines)}")
+        otherwise = Cause(why, f"The updater exited with code {ended.exit_code}. {transcript.last_words(ended.lines)}")
         return transcript.cause_in(errors) or transcript.cause_in(transcript.before_its_end(ended.lines)) or otherwise
     if errors and (is_community or not has_moved):
         words = transcript.last_words(ended.lines)
         otherwise = Cause("refused", f"{words} {_BY_HAND}") if is_community else Cause("failed", words)
         return transcript.cause_in(errors) or otherwise
     if evidence.after is None:
-        return Cause("interrupted", "The guest could not be read after it.")
+        return Cause("interrupted", "The guest could not be read after the updater ran.")
     return None
 
 
@@ -133,13 +133,13 @@ def _without_new_version(evidence: Evidence) -> Cause:
     """Return what it means that an updater has ended well, and no version has moved."""
     old, new, lines = evidence.old, evidence.new, evidence.ended.lines
     if old.kind == COMMUNITY and not lines:  # wget is told to be quiet, and bash runs an empty text
-        return Cause("download_failed", "It printed nothing, so its script has not arrived.")
+        return Cause("download_failed", "The updater printed nothing, so its script was not downloaded.")
     if old.package and new.version:
         return Cause("only_packages", "")
     if old.version and not new.version:
         if old.kind == COMMUNITY:  # it may keep its versions elsewhere from now on
             return Cause("unproven", "")
-        return Cause("failed", f"Its version cannot be read any more. {new.problem}")
+        return Cause("failed", f"The application's version can no longer be read. {new.problem}")
     if new.newest and is_same_version(new.version, new.newest):
         return Cause("current", "")
     says_current = transcript.says_current(lines)
@@ -161,17 +161,17 @@ def _damage(evidence: Evidence, cause: Cause, *, has_moved: bool) -> str:
     if evidence.after is None:
         return ""
     if broken := evidence.holds.broken(evidence.after.packages):
-        return f"It has changed packages that are held: {first_of(broken, 5)}."
+        return f"The updater changed held packages: {first_of(broken, 5)}."
     if unfinished := sorted(evidence.after.unfinished - evidence.before.unfinished):
-        return f"It has left packages half installed: {first_of(unfinished, 5)}."
+        return f"The updater left packages half installed: {first_of(unfinished, 5)}."
     if cause.why in _COMPLETE:
         return ""
     # With several parts, it may have finished one before the code host refused to name the release of the next.
     has_only_stopped_asking = evidence.ended.exit_code == 0 and cause.why == "rate_limit"
     if has_moved and not has_only_stopped_asking:
-        return "It had begun to install the new version."
+        return "The updater had started to install the new version."
     if lost := _lost(evidence.before.entries, evidence.after.entries):
-        return f"It had already removed {first_of(lost, 3)}."
+        return f"The updater had already removed {first_of(lost, 3)}."
     return ""
 
 

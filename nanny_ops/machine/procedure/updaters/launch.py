@@ -22,7 +22,7 @@ from nanny_ops.patch_scripts.assembled import FOLDER
 from nanny_ops.protocol.operation import Outcome
 
 _EXIT = re.compile(rb"^exit (\d{1,3})$", re.MULTILINE)
-_LOST = "It was interrupted, for example by a restart of the machine, and was not run again."
+_LOST = "The updater was interrupted, for example by a restart of the machine, and was not run again."
 #: Removes the folder of ``launch.sh`` after a run that was killed.
 _REMOVE = 'root=${NANNY_ROOT:-}; rm -rf -- "$root/var/lib/nanny-ops-updater"'
 

@@ -87,7 +87,7 @@ def _decode(output: bytes, count: int) -> list[Result]:
     except msgspec.DecodeError:
         results = []
     if len(results) != count:
-        raise MachineError("The questions to its services returned no result.")
+        raise MachineError("The requests to the services returned no result.")
     return results
 
 

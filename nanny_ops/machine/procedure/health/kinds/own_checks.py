@@ -47,7 +47,7 @@ def _saying(said: str) -> str:
 def unrunnable(look: Look) -> str:
     """Return a sentence for each check in ``checks.d`` that could not run."""
     faults = ((name, said) for name, (code, said) in look.plugins.items() if code not in _STATES)
-    return " ".join(f"Its check {name} cannot run: {said.rstrip('.')}." for name, said in faults)
+    return " ".join(f"The custom check {name} could not run: {said.rstrip('.')}." for name, said in faults)
 
 
 KIND = Kind(_observe, _weigh, (_uncompared,), quotes={"plugin": emptied})

@@ -169,7 +169,7 @@ def _crashing(scene: Scene, item: Item, unit: Unit) -> Finding | None:
         return None
     # Without a failure in the journal, it may be a worker that now ends after each task.
     weight: Weight = "firm" if (unit.failures or unit.result != "success") and not was_unsteady else "weak"
-    return loss(item, "crashing", f"keeps ending, and was started {counted(count, 'time')} again", weight, RETRYING)
+    return loss(item, "crashing", f"keeps stopping, and was restarted {counted(count, 'time')}", weight, RETRYING)
 
 
 KIND = Kind(_observe, _weigh, (_survivors,), (excuses.comes_and_goes, excuses.is_lost_already))

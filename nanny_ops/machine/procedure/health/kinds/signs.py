@@ -36,7 +36,7 @@ def _weigh(scene: Scene, lost: Loss) -> Finding | None:
     if not item.unit or scene.now.served.find("port", item.name) is None:
         return None
     if lost.seen.ability == "accepts connections":
-        return loss(item, "unaccepted", "is open, but nobody accepts its connections", "lost", RETRYING)
+        return loss(item, "unaccepted", "is open, but no process accepts connections", "lost", RETRYING)
     return _of_deserted(scene, item)
 
 

@@ -127,7 +127,7 @@ def _unwatched(rows: Sequence[str]) -> list[str]:
     if len(jobs) > MAX_NAMED:
         names += f" and {len(jobs) - MAX_NAMED} more"
     advice = 'On Debian and Ubuntu, set EXTRA_OPTS="-L 5" in /etc/default/cron and restart cron.'
-    return [f"These cron jobs are not watched, since no log or local mail shows their outcome: {names}. {advice}"]
+    return [f"These cron jobs are not monitored, because no log or local mail shows their result: {names}. {advice}"]
 
 
 def _counts(text: str) -> Counts:

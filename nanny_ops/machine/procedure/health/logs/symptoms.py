@@ -217,14 +217,14 @@ def _sentences(before: Counts, events: Events, course: Course) -> tuple[str, str
     failed = "has failed" if counts.certain else "has printed output, as a failing job does,"
     texts: dict[Signal, str] = {
         "job": f"{job} {failed} in {_share(counts.bad, total, 'run')} since the patch.",
-        "process": f"A process of {service} has crashed {times}.",
-        "request": f"{share} {'requests ' if status else ''}{subject} at {service} have failed{status}.",
+        "process": f"A process of {service} crashed {times}.",
+        "request": f"{share} {'requests ' if status else ''}{subject} at {service} failed{status}.",
         "error_line": f"The log of {service} has a new kind of error, {times}.",
     }
     if events.signal in ("process", "error_line"):
         return texts[events.signal], f"Before the patch, its logs had {before.bad or 'none'}."
     successes = _share(before.good, before.good + before.bad, "logged run" if events.signal == "job" else "request")
-    return texts[events.signal], f"Before the patch, {successes} had succeeded."
+    return texts[events.signal], f"Before the patch, {successes} succeeded."
 
 
 def _share(part: int, total: int, noun: str) -> str:
