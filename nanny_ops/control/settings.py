@@ -188,12 +188,12 @@ class Settings(BaseModel):
     metrics_retention_hours: int = Field(48, ge=1, description="Hours to keep raw metrics.")
     event_retention_hours: int = Field(720, ge=1, description="Hours to keep events for replay.")
     output_retention_days: int = Field(
-        90, ge=0, description="Days to keep the output of scripts after an order has ended; 0 keeps it forever."
+        90, ge=0, description="Days to keep the output of scripts after a task has ended; 0 keeps it forever."
     )
     operation_retention_days: int = Field(
         730,
         ge=0,
-        description="Days to keep ended orders and batches, except their audit entries; 0 keeps them forever.",
+        description="Days to keep ended tasks and batches, except their audit entries; 0 keeps them forever.",
     )
     survey_hours: int = Field(
         24,
@@ -270,10 +270,10 @@ class Settings(BaseModel):
         "on", description="Remove expired snapshots automatically; off leaves them until a user removes them."
     )
     patch_rest_failures: int = Field(
-        3, ge=1, description="Technical failures in a row after which a node is paused: its batch orders wait."
+        3, ge=1, description="Technical failures in a row after which a node is paused: its batch tasks wait."
     )
     patch_rest_seconds: int = Field(
-        900, ge=1, description="Seconds that a node is paused before one of its orders is tried."
+        900, ge=1, description="Seconds that a node is paused before one of its tasks is tried."
     )
     package_dir: Path = Field(
         Path("/usr/share/nanny-ops/packages"),

@@ -19,7 +19,7 @@ _SCOPE_TO_CHANGE: dict[str, str] = {
     **dict.fromkeys(("join", "enrollment-tokens"), "enrol"),
     **dict.fromkeys(("notifications", "users", "teams", "playbook-runs"), "admin"),
 }
-_ANY_CHANGE = "patch for orders and schedules, enrol for agents, or admin for all changes"
+_ANY_CHANGE = "patch for tasks and schedules, enrol for agents, or admin for all changes"
 
 
 @dataclass(frozen=True)

@@ -85,8 +85,8 @@ def check_key(tx: Tx, settings: Settings) -> None:
     else:
         advice = _key_advice(settings)
     raise SettingsError(
-        f"{fault}\n{advice}\nIf the key was changed on purpose or is lost for good, stop all control planes and run "
-        "'nanny-ops-admin db accept-key'."
+        f"{fault}\n{advice}\nIf the key was changed on purpose or is permanently lost, stop all control planes and "
+        "run 'nanny-ops-admin db accept-key'."
     )
 
 

@@ -223,7 +223,7 @@ def _cancel_scans(tx: Tx, agent_ids: list[str], now: datetime) -> None:
     own = [order for order in found if order.created_by in lifecycle.QUIET and order.status != Status.RUNNING]
     if left := Counter(order.kind for order in found if order not in own):
         listed = ", ".join(f"{kind} {number}" for kind, number in sorted(left.items()))
-        raise Conflict(f"Orders of these agents have not ended ({listed}); cancel them or wait.", open=dict(left))
+        raise Conflict(f"Tasks of these agents have not ended ({listed}); cancel them or wait.", open=dict(left))
     for order in own:
         reason = "The agent was moved to another team."
         lifecycle.move(tx, order, Status.CANCELLED, now, outcome=Outcome.CANCELLED.value, reason=reason)

@@ -67,15 +67,15 @@ def doubt(tx: Tx, place: tuple[str, str], cve: str, now: datetime) -> str:
     knowledge, installed = matching.knowledge_of(tx), target.installed_on(patch_status_store.find(tx, *place))
     coverage, why = target.coverage_of(tx, installed, now)
     if installed is None or (match := knowledge.match(tx, installed)) is None:
-        return f"It is unknown whether it is exposed to {cve}. {why or target.NO_PACKAGES}"
+        return f"It is unknown whether the target is exposed to {cve}. {why or target.NO_PACKAGES}"
     states = {one.state for verdict in match.verdicts for one in verdict.findings if one.cve == cve}
     if "no_fix" in states or any(cve in verdict.unfixed for verdict in match.verdicts):
-        return f"It is exposed to {cve}, and its distribution has no fix."
+        return f"The target is exposed to {cve}, and its distribution has no fix."
     if "unknown" in states or exposure_store.is_unproven(tx, *place, cve):
-        return f"It is unknown whether it is exposed to {cve}; 'nanny-ops cve show' says why."
+        return f"It is unknown whether the target is exposed to {cve}; 'nanny-ops cve show' shows why."
     release, facts = matching.release_of(installed), knowledge.facts(tx, [cve])[cve]
     state, why = target.state_without_finding(coverage, why, release, match.not_covered, facts)
-    return "" if state == "not_affected" else f"It is unknown whether it is exposed to {cve}. {why}"
+    return "" if state == "not_affected" else f"It is unknown whether the target is exposed to {cve}. {why}"
 
 
 def is_known(tx: Tx, cve: str) -> bool:

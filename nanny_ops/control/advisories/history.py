@@ -12,7 +12,7 @@ from nanny_ops.control.db.database import Tx
 from nanny_ops.control.fleet.installed import Installed
 from nanny_ops.control.support.name_list import join_names
 
-UNREAD = "The fix is installed, but the processes could not be read and may still need a restart. Order a reboot."
+UNREAD = "The fix is installed, but the processes could not be read and may still need a restart. Reboot the target."
 
 
 @dataclass(frozen=True)
@@ -105,6 +105,6 @@ def _still_running(seen: Observation, binaries: set[str]) -> str:
     if seen.installed.stale is None:
         if seen.installed.booted_at:
             return ""
-        return "It needs a restart, and its processes could not be read." if seen.needs_restart else UNREAD
+        return "The target needs a restart, and its processes could not be read." if seen.needs_restart else UNREAD
     users = sorted(service for service, names in seen.installed.stale.items() if binaries.intersection(names))
     return f"Restart required: {join_names(users)}." if users else ""

@@ -175,9 +175,9 @@ def _marked(match: Match, offered: frozenset[str], held: Mapping[str, str]) -> d
         if name := next((name for name in one.binaries if name in held), ""):
             findings[key] = one._replace(state="held", note=f"{name} is held: {held[name]}")
         elif one.state == "needs_subscription" and is_offered:
-            findings[key] = one._replace(note=f"{one.note} An update is pending, which may be that one.")
+            findings[key] = one._replace(note=f"{one.note} An update is pending, and may contain the fix.")
         elif one.state == "fix_available" and not is_offered:
-            findings[key] = one._replace(note="Its repositories offered no update at its last check.")
+            findings[key] = one._replace(note="The target's repositories offered no update at the last update check.")
     return findings
 
 

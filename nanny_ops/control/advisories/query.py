@@ -273,7 +273,7 @@ def _add_others(
             is_in_kernel = not host.get("package") or component.is_kernel(host["package"])
             is_telling = host["state"] != "not_affected" or (host.get("fixed_at") and own["state"] == "not_affected")
             if all(kernels) or (is_in_kernel and is_telling):
-                own = host | {"note": f"It runs the kernel of its node {row.node}. {host['note']}".strip()}
+                own = host | {"note": f"The container runs the kernel of its node {row.node}. {host['note']}".strip()}
         found[row.id] = CveFinding(**own | values)
 
 

@@ -31,8 +31,8 @@ from nanny_ops.protocol.patch_report import System
 STALE = timedelta(days=7)
 #: How long a busy feed may stay the same.
 QUIET = timedelta(days=30)
-NO_PACKAGES = "Its installed packages are not known; check it for updates, with an agent of this release."
-NOT_MATCHED = "It has not been matched against advisories."
+NO_PACKAGES = "The installed packages are not known; run an update check with an agent of this release."
+NOT_MATCHED = "The installed packages have not been matched against advisories."
 
 
 @dataclass(frozen=True)
@@ -100,7 +100,7 @@ def coverage_of(tx: Tx, installed: Installed | None, now: datetime) -> tuple[Cov
     if now - installed.seen_at > STALE:
         return "unknown", f"Its packages were last checked on {installed.seen_at.date()}."
     if not (installed.kernel or installed.in_container):
-        return "unknown", "Its running kernel is not known until its next check."
+        return "unknown", "The running kernel is not known until the next update check."
     return "covered", ""
 
 

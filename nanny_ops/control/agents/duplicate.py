@@ -36,9 +36,9 @@ _SENTENCES = {
     REPLACED: "Two machines open event streams with this identity and replace each other's.",
     CLONED: "Two machines run with this identity, such as a machine and its clone.",
     COPIED: "An old refresh token was used again: the token file was copied, or restored from a backup.",
-    CLAIMED: "It reports the node of another agent.",
-    CLAIMED_GUEST: "It reports a guest that the agent of another node still has.",
-    UNPROVEN: "It reports a node of a cluster, and nothing shows that it runs there.",
+    CLAIMED: "The agent reports the node of another agent.",
+    CLAIMED_GUEST: "The agent reports a guest that the agent of another node still has.",
+    UNPROVEN: "The agent reports a node of a cluster, and nothing shows that it runs there.",
 }
 
 
@@ -123,7 +123,7 @@ def explain(duplicate: Duplicate) -> str:
         remedy = f"Run 'nanny-agent register --force' on each of its machines, then 'nanny-ops agent revoke {own}'."
     else:
         remedy = f"Stop the clone, or run 'nanny-agent register --force' on it; then 'nanny-ops agent confirm {own}'."
-    return f"{_SENTENCES.get(duplicate.reason, duplicate.reason)} It gets no orders until a user decides. {remedy}"
+    return f"{_SENTENCES.get(duplicate.reason, duplicate.reason)} It gets no tasks until a user decides. {remedy}"
 
 
 def refusal(tx: Tx, team_id: str, agent_id: str, now: datetime) -> str:

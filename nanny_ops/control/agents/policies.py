@@ -63,7 +63,7 @@ def require_allowed(
     policy = _restored(reported)
     target = _target(vmid)
     questions = [
-        (order, policy.operations, f"orders of the kind {order}"),
+        (order, policy.operations, f"tasks of the kind {order}"),
         (mode, policy.modes, f"the mode {mode}"),
         (target, policy.targets, f"the target {target}"),
     ]
@@ -77,7 +77,7 @@ def require_allowed(
     if order in (OPERATION, "drain"):
         remedies[order] = f" {how_to_allow_order(order, policy.file)}"
     if order == "rollback" and not policy.ordered_rollbacks:
-        questions.insert(0, (order, [], "ordered rollbacks"))
+        questions.insert(0, (order, [], "rollbacks on request"))
     if target in policy.read_only and order not in ("investigation", "readiness") and mode != "dry-run":
         questions.append((target, [], f"changes of the target {target}"))
     for subject, allowed, question in questions:

@@ -144,7 +144,10 @@ class Guest:
             return "pinned" if name.has_full_version else "unchecked", "", ""
         newest, problem = answer.digest, answer.problem
         if repository.is_for_guest():
-            newest, problem = service.newest, service.problem or f"{problem} The guest asks at its next check.".strip()
+            newest, problem = (
+                service.newest,
+                service.problem or f"{problem} The guest queries the registry at its next update check.".strip(),
+            )
         if not newest:
             return "unknown", "", problem
         if not repository.runs(newest):

@@ -211,7 +211,7 @@ def _failed(order: StoredOrder, key: str) -> ToolResult:
     reason = {"reason": hide_secrets(order.reason)}
     return ToolResult(
         status="error",
-        summary=f"The order has ended as {order.status}, without a result. {IS_DATA}",
+        summary=f"The task has ended as {order.status}, without a result. {IS_DATA}",
         figures={"investigation_id": key, "status": order.status, "outcome": order.outcome, "untrusted_data": reason},
     )
 

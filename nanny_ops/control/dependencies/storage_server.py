@@ -34,9 +34,14 @@ class Served:
     def why_it_must_run(self) -> str:
         """Return which guests would lose their disks if it stopped; empty if none would."""
         if self.running:
-            return f"It serves the disks of running guests: {join_names(guest.name for guest in self.running)}."
+            return (
+                f"The guest serves the disks of running guests: {join_names(guest.name for guest in self.running)}."
+            )
         if self.unread:
-            return f"It may serve guests whose disks are unknown: {join_names(guest.name for guest in self.unread)}."
+            return (
+                "The guest may serve guests whose disks are unknown: "
+                f"{join_names(guest.name for guest in self.unread)}."
+            )
         return ""
 
 

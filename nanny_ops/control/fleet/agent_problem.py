@@ -32,8 +32,10 @@ MEND, RESTART_API = "nanny-agent join", "systemctl restart pvedaemon pveproxy"
 #: How long an agent may report without an event stream; a stream is noted once a minute, and reconnects within one.
 STREAM_GRACE = timedelta(minutes=3)
 NO_STREAM = AgentProblem(
-    text="It reports, but has no event stream, so orders reach it late or, with an older agent, not at all. A proxy "
-    "may buffer or cut /api/realtime; the agent's log has the reason.",
+    text=(
+        "It reports, but has no event stream, so tasks reach it late or, with an older agent, not at all. A proxy "
+        "may buffer or cut /api/realtime; the agent's log has the reason."
+    ),
     command="journalctl -u nanny-agent -n 50",
     stream=True,
 )
@@ -75,7 +77,7 @@ def _problems(
     mend = MEND if JOIN in agent.features else ""
     if reason := policy.get("proxmox_error") or next((part.reason or part.privilege for part in unread), ""):
         is_down = "token" not in reason.lower() and all(part.state == "failed" for part in unread)
-        yield AgentProblem(text=f"It cannot read Proxmox VE. {reason}", command=RESTART_API if is_down else mend)
+        yield AgentProblem(text=f"The agent cannot read Proxmox VE. {reason}", command=RESTART_API if is_down else mend)
         return
     if agent.cluster_pk and _allows_patches(policy):
         yield from (AgentProblem(text=text, command=mend) for text in _of_job_token(policy.get("job_token") or {}))

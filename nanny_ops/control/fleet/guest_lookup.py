@@ -19,7 +19,7 @@ def find(tx: Tx, teams: Collection[str], word: str) -> Guest:
     """Return the guest of these teams with this id, exact name or VMID. Raises NotFound, and Conflict for several."""
     if guest := proxmox_store.guest(tx, word, teams):
         if guest.gone_at is not None:  # another guest may have its VMID by now
-            raise Conflict(f"Guest {guest.vmid} ({guest.name}) is gone.", vmid=guest.vmid)
+            raise Conflict(f"Guest {guest.vmid} ({guest.name}) no longer exists.", vmid=guest.vmid)
         return guest
     found = [one for one in _matching(tx, teams, GuestFilter(name=word, gone=False)) if one.name == word]
     if word.isdecimal():  # a word such as vm-100 is a name, and must not stand for another guest

@@ -21,15 +21,15 @@ def without_status(node: str) -> str:
 
 def not_running(status: str, node: str) -> str:
     """Return why nothing can be done in a guest with another status than ``running``."""
-    return without_status(node) if status == UNKNOWN else "It is not running."
+    return without_status(node) if status == UNKNOWN else "The guest is not running."
 
 
 def suspension(guest: DownGuest) -> str:
     """Return why a VM that somebody has paused or hibernated is never started; empty for any other guest."""
     if guest.lock == "suspended":
-        return "It is hibernated, and a patch would end its saved session; resume it first."
+        return "The guest is hibernated, and a patch would discard its saved session; resume the guest first."
     if guest.status in {"paused", "suspended"} and not interruption(guest):
-        return f"It is {guest.status}; resume it first."
+        return f"The guest is {guest.status}; resume it first."
     return ""
 
 
@@ -41,9 +41,9 @@ def interruption(guest: DownGuest) -> str:
     if guest.status == UNKNOWN:
         return ""
     if guest.lock in _LOCKS:
-        return f"It is down for {_LOCKS[guest.lock]}."
+        return f"The guest is down for {_LOCKS[guest.lock]}."
     if guest.status in _MIGRATING:
-        return "It is down for its migration."
+        return "The guest is down for its migration."
     if guest.status == "stopped" and guest.ha_state in _HA_STARTS:
-        return "It is down until HA has started it."
+        return "The guest is down until HA starts it."
     return ""

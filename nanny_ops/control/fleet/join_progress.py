@@ -24,7 +24,7 @@ def load(tx: Tx, caller: HostAgent, now: datetime, *, checks: bool) -> JoinProgr
     found = patch_status.assess(tx, agents, guests, (), now)
     problems, policies = agent_problem.find(tx, agents), agent_problem_store.policies(tx, [row.id for row in agents])
     doubled = agent_service.duplicated(tx, agents, now)
-    off = "" if checks else "Scheduled checks are off."
+    off = "" if checks else "Scheduled update checks are off."
     rows = [_check(found[agent.id], agent.hostname, nodes.get(agent.id, ""), None, off) for agent in agents]
     for guest in guests:
         obstacle = "Its node has no agent." if guest.node not in nodes.values() else ""

@@ -73,13 +73,13 @@ class LeftAlone:
 _FROM_IMAGE = LeftAlone(
     "new_image",
     "OCI image",
-    "It runs an application from an OCI image. To update it, create it again from a newer image.",
+    "The container runs an application from an OCI image. To update the container, recreate it from a newer image.",
 )
 _UNMANAGED = LeftAlone(
     "own_tools",
     "",
-    "Its OS type is unmanaged, as for OpenWrt, so it is left to its own updater. "
-    "If it runs a supported distribution, set that as its OS type.",
+    "The container's OS type is unmanaged, as for OpenWrt, so nanny-ops does not patch it. If the container runs a "
+    "supported distribution, set that distribution as its OS type.",
 )
 _WITHOUT_AGENT = LeftAlone("no_guest_agent", "", f"No guest agent reports its system. {ADD_GUEST_AGENT}")
 
@@ -164,7 +164,7 @@ def with_restriction(
     """Return the body of a patch status with what an order has shown of the guest agent."""
     changed = dict(body)
     if report is not None and report.end == StepEnd.AGENT_RESTRICTED:
-        check = f"The daily check notices the change, and 'nanny-ops patch {vmid} --dry-run' does so at once."
+        check = f"The daily update check notices the change, and 'nanny-ops patch {vmid} --dry-run' does so at once."
         changed[RESTRICTION] = f"{plain(reason)[:MAX_RESTRICTION]} {check}"
     elif has_succeeded or (report is not None and report.system is not None):  # its script has run
         changed.pop(RESTRICTION, None)
@@ -215,5 +215,5 @@ def _disguised(guest_agent: Mapping[str, Any]) -> str:
 def _with_own_updater(system: str) -> LeftAlone:
     name = plain(system)
     if not name:
-        return LeftAlone("own_tools", "", "It runs a system that nanny-ops does not patch; use its own updater.")
-    return LeftAlone("own_tools", name, f"It runs {name}, which nanny-ops does not patch; use its own updater.")
+        return LeftAlone("own_tools", "", "The guest runs a system that nanny-ops does not patch; use its own updater.")
+    return LeftAlone("own_tools", name, f"The guest runs {name}, which nanny-ops does not patch; use its own updater.")

@@ -81,8 +81,8 @@ def summary(excluded: Mapping[str, str]) -> str:
         return ""
     listed = join_names(sorted(excluded))
     if len(excluded) == 1:
-        return f"{listed} was left out: its address is reserved for documentation."
-    return f"{len(excluded)} hosts were left out: their addresses are reserved for documentation ({listed})."
+        return f"{listed} was skipped: its address is reserved for documentation."
+    return f"{len(excluded)} hosts were skipped: their addresses are reserved for documentation ({listed})."
 
 
 @lru_cache(maxsize=8192)

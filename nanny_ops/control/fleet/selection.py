@@ -149,7 +149,7 @@ def choose(
             needs_os = is_undecided and patching.terms.mode == "apply" and not can_wait
             reason = _reason_of_stopped(candidate, down().get(candidate.place), reason, needs_os=needs_os)
         if excludes and _matches_any(candidate, unwanted, excluded_ranges):
-            reason = ("excluded", "The selection leaves it out.")
+            reason = ("excluded", "The selection excludes this target.")
         if reason is None:
             found.targets.append(candidate)
             continue
@@ -402,15 +402,15 @@ def _skip_reason(tx: Tx, candidate: Candidate, wanted: Select, *, start_stopped:
     guest = candidate.guest
     if guest is not None:
         if guest.gone_at is not None:
-            return "gone", "The guest is gone."
+            return "gone", "The guest no longer exists."
         if guest.template:
-            return "template", "It is a template; nothing runs in it."
+            return "template", "The guest is a template, and cannot run."
         if guest.unknown_since is not None:
             return "unknown", "Its status is unknown."
         if guest.status == guest_status.UNKNOWN and not start_stopped:
             return "unknown", guest_status.without_status(guest.node)
         if guest.status != "running" and not start_stopped:
-            return "stopped", f"It is {guest.status}; with start_stopped it is started for the order and stopped again."
+            return "stopped", f"It is {guest.status}; with start_stopped it is started for the task and stopped again."
     if candidate.agent is None:
         return "no_agent", missing_agent.explain(tx, candidate.place[0], candidate.node)
     if wanted.updates in PENDING_UPDATES and candidate.pending is None:

@@ -38,8 +38,8 @@ MISSED_AFTER, NOTICE = timedelta(hours=1), timedelta(days=7)
 KEPT_DAYS = 90
 LISTS = "guest.snapshots"
 HALF_REMOVED = "Its removal in Proxmox VE has not ended, so nanny-ops removes it and its lock."
-IN_REMOVAL = "Proxmox VE does not list it any more, since nanny-ops has ordered its removal."
-VANISHED = "Proxmox VE does not list it any more, and no order of nanny-ops removed it."
+IN_REMOVAL = "Proxmox VE no longer lists it, because nanny-ops requested its removal."
+VANISHED = "Proxmox VE no longer lists it, and no nanny-ops task removed it."
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -193,11 +193,11 @@ def _claim(tx: Tx, place: Place, agent_id: str, read: Reading, listed: ListedSna
     creator = snapshot_store.find_creating_patch(tx, made_by, place.team_id, read.vmid) if made_by else None
     state, reason = (
         "foreign",
-        "Its name has the prefix of nanny-ops, but no known order made it; it is never removed automatically.",
+        "The name has the prefix of nanny-ops, but no known task took the snapshot; it is never removed automatically.",
     )
     if creator is not None:
         state = "made" if creator.status in OPEN else "kept"
-        reason = "" if state == "made" else "The order that made it did not report it."
+        reason = "" if state == "made" else "The task that took it did not report it."
     row = Snapshot(
         id=f"snapshot-{uuid.uuid4()}",
         team_id=place.team_id,

@@ -204,7 +204,10 @@ class Availability:
         """Yield why a reboot would cost other guests their disks, or that of a host a service or quorum."""
         if machine.guest is not None:
             if why := self.served_by(machine).why_it_must_run:
-                advice = f"Its reboot is left to you: shut those down, and run 'nanny-ops reboot {machine.guest.vmid}'."
+                advice = (
+                    "Reboot the guest manually: shut down those guests, and run 'nanny-ops reboot "
+                    f"{machine.guest.vmid}'."
+                )
                 yield Objection(Rule.UNSAFE_REBOOT, f"{why} {advice}")
             return
         if both := self.find_service_pair(self._affected(machine, "reboot")):
@@ -249,7 +252,9 @@ class Availability:
     def _busy_objections(self, machine: Candidate, affected: Sequence[Candidate]) -> Iterator[Objection]:
         for other in affected:
             if self._awaits_repair(other):
-                yield Objection(Rule.UPGRADE_AWAITS_REPAIR, f"The release upgrade of {other.name} waits for a repair.")
+                yield Objection(
+                    Rule.UPGRADE_AWAITS_REPAIR, f"The release upgrade of {other.name} is waiting for a repair."
+                )
             elif other.place in self._busy:
                 yield Objection(Rule.TARGET_BUSY, f"{other.name} is being patched or rebooted.")
             elif self._is_busy(other):
@@ -265,13 +270,18 @@ class Availability:
         own = {one.place for one in affected}
         for place in sorted({other for one in own for other in self.dependencies.related(one)} - own):
             if (other := self.find(place)) and self._is_busy(other) and not self._awaits_repair(other):
-                reason = f"It takes turns with {other.name}, which is being patched or rebooted."
+                reason = (
+                    f"The target is never patched at the same time as {other.name}, which is being patched or rebooted."
+                )
                 yield Objection(Rule.DEPENDENCY_BUSY, reason)
         for target in self._busy_in_rollouts:
             if target.state == "failed" and target.verdict and self.dependencies.is_vital(machine.place, target.place):
                 server = self.find(target.place)
                 if server and patch_verdict.read(target.verdict).reason(*_OUTAGE):
-                    yield Objection(Rule.SERVER_BROKEN, f"It uses {server.name}, which is broken since its patch.")
+                    yield Objection(
+                        Rule.SERVER_BROKEN,
+                        f"The target depends on {server.name}, which has been broken since its patch.",
+                    )
 
     def _alone_reason(self, machine: Candidate, affected: Sequence[Candidate]) -> str:
         """Return why a step must wait so that a shared server is down alone; ``affected`` is what it takes down.
@@ -291,7 +301,7 @@ class Availability:
                     return f"{down.name} serves {service}, and is being patched or rebooted."
         for down in affected:
             if service := self.shared_service(down):
-                return f"{down.name} serves {service}, and goes down only while no other target is patched."
+                return f"{down.name} serves {service}, and is only taken down while no other target is being patched."
         return ""
 
     def _quorum_objection(self, host: Candidate) -> Objection | None:
@@ -300,7 +310,9 @@ class Availability:
             return None
         votes = gate_store.votes(self.tx, host.place[0])
         if host.node not in votes or len(votes) < cluster.size:
-            return Objection(Rule.QUORUM, "Not all nodes of its cluster are known, so a reboot might cost quorum.")
+            return Objection(
+                Rule.QUORUM, "Not all nodes of the cluster are known, so the cluster might lose quorum during a reboot."
+            )
         total = sum(own for own, _ in votes.values())
         needed, since = total // 2 + 1, self._now - REPORTED_WITHIN
         away = {host.node} | {
@@ -310,7 +322,7 @@ class Availability:
         }
         left = sum(own for node, (own, online) in votes.items() if online and node not in away)
         if not cluster.quorate:
-            return Objection(Rule.QUORUM, "Its cluster has no quorum.")
+            return Objection(Rule.QUORUM, "The cluster has no quorum.")
         if left >= needed:
             return None
         reason = f"A reboot would leave {left} of {counted(total, 'vote')}, and quorum needs {needed}."

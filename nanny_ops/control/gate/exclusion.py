@@ -29,7 +29,7 @@ def exclude(tx: Tx, person: Person, guest_id: str, request: ExclusionRequest, no
     """Exclude a guest, in place of an earlier exclusion. Raises NotFound, Forbidden, Conflict, ValidationFailed."""
     guest = _to_change(tx, person, guest_id)
     if guest.gone_at is not None:
-        raise Conflict(f"Guest {guest.vmid} ({guest.name}) is gone.")
+        raise Conflict(f"Guest {guest.vmid} ({guest.name}) no longer exists.")
     reason = " ".join(request.reason.split())
     if not reason.isprintable():
         raise ValidationFailed("reason: must not contain control characters.", field="reason")
@@ -115,8 +115,8 @@ def _end(text: str, now: datetime) -> str | None:
         end = parse_stamp(text)
     except ValidationFailed:
         raise ValidationFailed(
-            f"expires_at: {text!r} is no date; write it as 2027-01-07.", field="expires_at"
+            f"expires_at: {text!r} is not a date; write it as 2027-01-07.", field="expires_at"
         ) from None
     if end <= now:
-        raise ValidationFailed(f"expires_at: {text} has passed; name a later date, or none.", field="expires_at")
+        raise ValidationFailed(f"expires_at: {text} is in the past; give a later date, or omit it.", field="expires_at")
     return stamp(end)

@@ -26,7 +26,10 @@ def objections(tx: Tx, team_id: str, start: datetime, min_age_hours: int) -> dic
             raised.append((schedule, Objection(Rule.BLACKOUT, reason)))
         if schedule.min_age_hours > min_age_hours:
             age = duration.write(schedule.min_age_hours * 3600)
-            reason = f"Its schedule {schedule.name} waits until a version is {age} old; this patch does not."
+            reason = (
+                f"The schedule {schedule.name} only installs versions that are at least {age} old; this patch ignores "
+                "that minimum age."
+            )
             raised.append((schedule, Objection(Rule.MINIMUM_AGE, reason)))
     if not raised:
         return {}

@@ -25,9 +25,9 @@ def kept(tx: Tx, identity: Identity, guest: Record, before: Record, word: Word) 
     """Say that the word on a known guest holds for a guest with another place, name or tags."""
     new, old = _label(tx, guest), _label(tx, before)
     if identity is Identity.UNCLEAR:
-        opening = f"Is {new} the guest that was known as {old}? That is unclear, so it is treated alike"
+        opening = f"It is unclear whether {new} is the guest that was known as {old}, so it gets the same settings"
     elif identity is Identity.COPY:
-        opening = f"{new} is a copy of {old}, and is treated alike"
+        opening = f"{new} is a copy of {old}, and gets the same settings"
     elif guest.label != before.label:
         opening = f"{old} is now {new}, and keeps its settings"
     else:
@@ -73,7 +73,7 @@ def _describe(word: Word) -> str:
     if word.holds:
         parts.append(f"{', '.join(_packages(word))} on hold")
     for choice in word.choices:
-        verb = "left out of" if choice.part == "exclude" else "named by"
+        verb = "excluded from" if choice.part == "exclude" else "named by"
         parts.append(f"{verb} the schedule {choice.schedule_name}")
     return "; ".join(parts)
 

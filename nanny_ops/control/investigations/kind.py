@@ -209,7 +209,7 @@ def create_own(tx: Tx, caller: HostAgent, request: InvestigationRequest, now: da
     if agent is None:
         raise NotFound(f"There is no agent '{caller.id}'.")
     if agent.status == "revoked":
-        raise Conflict("This agent was revoked; it takes no orders.")
+        raise Conflict("This agent was revoked, and accepts no tasks.")
     expires_at = order_service.parse_expiry(request.expires_at, now, KIND.lifetime)
     draft = _draft(tx, agent, request, may_follow=False)
     return lifecycle.create(tx, order_service.build(KIND.name, agent, draft, caller.id, expires_at, now))

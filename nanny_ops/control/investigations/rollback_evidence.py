@@ -111,7 +111,7 @@ def _of_rollback(tx: Tx, rollback: StoredOrder) -> Failure | None:
 def _facts(failure: Failure, report: PatchReport, check: PatchReport) -> dict[str, Any]:
     patch, upgrade = failure.patch, report.release_upgrade
     if patch.outcome == Outcome.REHEARSAL_FAILED:
-        state = "It broke a clone, which has no network. The target itself was not changed."
+        state = "The update broke a clone, which has no network. The target itself was not changed."
     elif failure.is_undone:
         state = "The target was rolled back, and has its old packages and files again."
     else:

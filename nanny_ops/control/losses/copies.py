@@ -67,7 +67,7 @@ def read(tx: Tx, person: Person, key: str, now: datetime) -> tuple[SavedCopy, Or
     kind = KINDS[row.kind]
     person.require(row.team_id, kind.role, "patch" if kind.role == "operator" else "admin")
     if (saved := _open(tx, row)) is None:
-        raise Conflict(f"The copy was encrypted with another secret_key; make the {row.kind} anew.")
+        raise Conflict(f"The copy was encrypted with another secret_key; create the {row.kind} again.")
     return _to_response(row), saved
 
 

@@ -79,5 +79,5 @@ def of(context: Context) -> Forecast:
 
 def _without_names(loss: Loss) -> Loss:
     """Keep only the kind of a loss: its text, its names and its command all quote stored data."""
-    text = f"Something is lost ({loss.code}). {NEEDS_READ}"
+    text = f"Something will be deleted or interrupted ({loss.code}). {NEEDS_READ}"
     return Loss(code=loss.code, text=text, final=loss.final, asks=loss.asks)

@@ -24,7 +24,7 @@ class DrainKind(OrderKind[DrainSpec, DrainResult, Order]):
     """Reads a cluster, moves the guests of a node away, or moves them back."""
 
     name = "drain"
-    noun = "drain order"
+    noun = "drain task"
     request, result = DrainSpec, DrainResult
     placed_by = "a maintenance: POST /api/maintenances or 'nanny-ops node patch run'"
 

@@ -152,7 +152,10 @@ def _control_plane(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterR
             if not (own[guest.vmid].body.get("onboot") if outdated else guest.onboot):
                 stranded.append(f"{text}, which nothing would start after the reboot; set its option onboot.")
         elif not stays and guest.kind == "lxc":
-            notes.append(f"{text}, and does not answer while that moves. The maintenance then goes on by itself.")
+            notes.append(
+                f"{text}, and does not answer while that guest is migrated. The maintenance then continues "
+                "automatically."
+            )
         else:
             notes.append(f"{text}, which keeps running.")
     return notes, stranded

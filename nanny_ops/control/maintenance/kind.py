@@ -65,7 +65,7 @@ class MaintenanceKind(ParentKind[MaintenanceRequest, Maintenance]):
         moved = [placement.vmid for placement in node.guests if child.kind == "drain"]
         other = maintenance_store.conflicting_order(tx, run.progress.scope, moved, now)
         if other:
-            return f"The order {other} is still running in this cluster."
+            return f"The task {other} is still running in this cluster."
         return member.evaluate_gate(run, node).reason
 
     def stop(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
@@ -215,8 +215,11 @@ def _abort(run: MaintenanceRun, actor: str, *, force: bool) -> None:
     if force and node is not None and node.drained:
         left = guest.left(run.tx, [node])
         node.reason = "The maintenance was aborted by force."
-        later = f"The next maintenance of {node.name} undoes any setting that is left, but moves no guest back."
-        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor} with nothing undone.", *left, later]))
+        later = (
+            f"The next maintenance of {node.name} restores any setting that is still changed, but does not migrate "
+            "guests back."
+        )
+        run.end(Outcome.CANCELLED, " ".join([f"Aborted by {actor}; no change was undone.", *left, later]))
     else:
         step.rewind(run)
         run.set_state("aborting", "aborting", f"Aborted by {actor}; a running step ends first.")

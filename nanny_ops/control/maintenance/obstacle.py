@@ -49,7 +49,7 @@ def obstacle(
         automatic = " (with --remove-snapshots, a maintenance or its schedule does that)" if is_removable else ""
         remedies.append(_removal(guest, names) + automatic)
     if guest.kind == "lxc" and not options.restart_containers:
-        causes.append("moves only by a restart")
+        causes.append("can only be migrated with a restart")
         flags.append("--restart-containers")
     if (local := local_disks(guest)) and not options.with_local_disks:
         causes.append(f"has local disks ({', '.join(disk.volume for disk in local)})")

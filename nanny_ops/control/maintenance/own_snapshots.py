@@ -71,7 +71,7 @@ def notes(run: MaintenanceRun, node: MaintenanceNode) -> list[str]:
     if not run.dry:
         return removed(run.tx, run.order.id, node.agent_id)
     return [
-        f"The snapshot {name} of guest {guest.vmid} would be removed, so that the guest can move."
+        f"The snapshot {name} of guest {guest.vmid} would be removed, so that the guest can be migrated."
         for guest in node.guests
         for name in guest.snapshots_to_remove
     ]
@@ -83,7 +83,8 @@ def removed(tx: Tx, maintenance_id: str, agent_id: str = "") -> list[str]:
     for order in map(prune.KIND.to_response, maintenance_store.removals(tx, maintenance_id)):
         if agent_id in ("", order.agent_id):
             sentences += [
-                f"Removed the snapshot {removal.name} of {order.guest} ({order.vmid}), so that the guest could move."
+                f"Removed the snapshot {removal.name} of {order.guest} ({order.vmid}), so that the guest could be "
+                "migrated."
                 for removal in order.removals
                 if removal.outcome == "removed"
             ]
@@ -99,11 +100,11 @@ def _rows(run: MaintenanceRun, node: MaintenanceNode, vmid: int, names: Sequence
 def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str]) -> str:
     """Return why the named snapshots of a guest stay; ``rows`` are those that orders are known to have made."""
     if len(rows) < len(names):
-        return "No finished patch is known to have made them."
+        return "No finished patch is known to have taken these snapshots."
     if prune_store.is_switched_off(run.tx):
         return "The setting snapshot_prune is off."
     if failure := run.progress.failed_removals.get(str(rows[0].vmid)):
-        return f"Their removal has failed. {failure}"
+        return f"Removing the snapshots failed. {failure}"
     for row in rows:
         if reason := _need_of_guest(run.tx, row) or _need_of_patch(run.tx, row, run.now):
             return reason
@@ -114,14 +115,14 @@ def _why_kept(run: MaintenanceRun, rows: Sequence[Snapshot], names: Sequence[str
 def _need_of_guest(tx: Tx, row: Snapshot) -> str:
     history = failure_history.at(tx, (row.scope, row.target))
     if (found := condition.of(history)).needs_attention:
-        return f"The guest may need them as its way back ({found.words})."
+        return f"The guest may need the snapshots for a rollback ({found.words})."
     if any(one.symptom.is_open and not one.is_accepted for one in history.regressions):
-        return "The guest may need them as its way back (something has failed since the patch)."
+        return "The guest may need the snapshots for a rollback (a failure occurred after the patch)."
     if history.is_half_installed:
-        return "The guest may need them as its way back (a package is half installed)."
+        return "The guest may need the snapshots for a rollback (a package is half installed)."
     is_settled = row.state == "rolled_back" or row.expires_at is not None or history.restored_at > row.created_at
     if not is_settled and not _has_left_healthy(tx, row):
-        return f"{row.name} is from a patch that has not gone well, and no check has found the guest healthy since."
+        return f"{row.name} was taken before a patch that had problems, and no health check has passed since."
     return ""
 
 
@@ -139,7 +140,7 @@ def _open_rollout(tx: Tx, row: Snapshot) -> StoredOrder | None:
 def _need_of_patch(tx: Tx, row: Snapshot, now: datetime) -> str:
     made_at = row.made_at or row.created_at
     if row.state != "rolled_back" and patch_upgrade.keeps_snapshot(tx, row.operation_id, made_at, now):
-        return f"{row.name} is the only way back from a release upgrade."
+        return f"{row.name} is the only rollback path from a release upgrade."
     if parent := _open_rollout(tx, row):
         targets = rollout_store.targets_among(tx, parent.id, [row.target])
         if any(target.scope == row.scope and target.state in ("pending", "running") for target in targets):

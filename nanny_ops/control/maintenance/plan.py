@@ -23,7 +23,7 @@ OUTDATED = (
     "The agent is outdated: whether snapshots, hook scripts or HA rules keep a guest from moving is unknown, a failed "
     "migration is not undone, and a reboot starts stopped guests with onboot. Update it first."
 )
-LEFT_OVER = "An earlier maintenance has not restored this node; the next one first undoes what is left of"
+LEFT_OVER = "An earlier maintenance did not restore this node; the next maintenance first undoes what is left of "
 QUORUM_LOSS = (
     "During the reboot the other node has no quorum: its guests keep running, but none can be started, changed or "
     "backed up. If this node does not come back, that lasts until you run 'pvecm expected 1' there."
@@ -130,10 +130,12 @@ def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
     managed = [guest for guest in running_here(reading) if guest.ha]
     moving = [(guest.vmid, guest.ha_rules) for guest in managed if methods[guest.vmid] == "ha" and guest.ha_rules]
     lists = {
-        "These stopped guests stay stopped; their option onboot is off meanwhile": node.kept_stopped,
+        "These stopped guests stay stopped; their onboot option is disabled during the maintenance": node.kept_stopped,
         "HA ignores these guests while they stay": [guest.vmid for guest in managed if methods[guest.vmid] == "stay"],
         "HA ignores these guests while they move together": [vmid for vmid, rules in moving if rules.together],
-        "The HA failback of these guests is off meanwhile": [vmid for vmid, rules in moving if rules.failback],
+        "HA failback is disabled for these guests during the maintenance": [
+            vmid for vmid, rules in moving if rules.failback
+        ],
     }
     found = [f"{text}: {', '.join(map(str, vmids))}." for text, vmids in lists.items() if vmids]
     found += [
@@ -143,7 +145,7 @@ def notes(node: MaintenanceNode, reading: ClusterReading) -> list[str]:
         if not may_recover(job)
     ]
     if reading.rebalancing:
-        found.append("The rebalancing of HA is off meanwhile.")
+        found.append("HA rebalancing is disabled during the maintenance.")
     if reading.left_over:
         found.append(f"{LEFT_OVER}: {', '.join(reading.left_over)}.")
     return found
@@ -177,7 +179,11 @@ def left_down(placements: list[GuestPlacement], interrupted: Collection[int] = (
 def running_gate(down: list[GuestPlacement]) -> Gate:
     """Return the gate that checks that no guest is left down."""
     return gate(
-        "guests", [f"Guest {guest.vmid} does not run on {guest.location}; start it, or abort." for guest in down]
+        "guests",
+        [
+            f"Guest {guest.vmid} is not running on {guest.location}; start the guest, or abort the maintenance."
+            for guest in down
+        ],
     )
 
 
@@ -185,8 +191,13 @@ def empty_gate(placements: list[GuestPlacement], reading: ClusterReading, bootin
     """Return the gate that checks that only guests planned to stay run on the node, also after its boot."""
     staying = {placement.vmid for placement in placements if placement.method == "stay"}
     left = [guest.vmid for guest in running_here(reading) if guest.vmid not in staying]
-    problems = [f"Guest {vmid} runs on the drained node; resume to move it." for vmid in left]
-    problems += [f"The reboot would start guest {guest.vmid}; resume to keep it stopped." for guest in booting]
+    problems = [
+        f"Guest {vmid} is running on the drained node; resume the maintenance to migrate the guest." for vmid in left
+    ]
+    problems += [
+        f"The reboot would start guest {guest.vmid}; resume the maintenance to keep the guest stopped."
+        for guest in booting
+    ]
     return gate("guests", problems, "failed")
 
 
@@ -211,7 +222,7 @@ def downtime(nodes: list[MaintenanceNode]) -> list[str]:
             downtime = duration.describe(guest.downtime_seconds)
             found.append(f"A failed migration left guest {guest.vmid} down for {downtime}.")
         if left_down([guest]):
-            found.append(f"Guest {guest.vmid} does not run on {guest.location}.")
+            found.append(f"Guest {guest.vmid} is not running on {guest.location}.")
     return found
 
 

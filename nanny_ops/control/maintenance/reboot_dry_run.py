@@ -35,7 +35,7 @@ async def ask(database: Database, clock: Callable[[], datetime], agent: Agent, u
 
 def _why_not_asked(agent: Agent, now: datetime) -> str:
     if REBOOT_CHECK not in agent.features:
-        return "Its agent answers that from version 0.8.0 on."
+        return "A dry run of a reboot needs agent version 0.8.0 or later."
     return "Its agent is not responding." if is_silent(agent, now) else ""
 
 
@@ -96,4 +96,4 @@ def _end(tx: Tx, placed: StoredOrder, now: datetime) -> StoredOrder:
     order = order_store.get(tx, placed.id, None, [placed.team_id]) or placed
     if order.status not in OPEN:
         return order
-    return lifecycle.cancel(tx, order, f"The node has not answered within {TIMEOUT:.0f} s. {order.reason}".strip(), now)
+    return lifecycle.cancel(tx, order, f"The node did not answer within {TIMEOUT:.0f} s. {order.reason}".strip(), now)

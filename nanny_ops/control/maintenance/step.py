@@ -53,10 +53,10 @@ MIN_RETRY, MAX_RETRY = timedelta(seconds=5), timedelta(minutes=1)
 FALLBACK = timedelta(minutes=10)
 #: How long the order that starts guests waits for a node that is late from its reboot.
 LATE_BOOT = timedelta(days=1)
-NO_TIME = "It was not expected to end in time."
+NO_TIME = "The maintenance of the node was not expected to finish within the time limit."
 ACTIVITY: dict[NodeStep, str] = {
     "plan": "reading the cluster",
-    "scan": "looking for updates",
+    "scan": "checking for updates",
     "check": "checking the gates",
     "evacuate": "moving the guests away",
     "confirm": "checking the drained node",
@@ -66,7 +66,7 @@ ACTIVITY: dict[NodeStep, str] = {
     "restore": "bringing the guests back",
     "verify": "checking the gates again",
 }
-BROKEN = "It needs repair after an earlier patch; 'nanny-ops status' says why."
+BROKEN = "The node needs repair after an earlier patch; 'nanny-ops status' shows why."
 UNDOING = "undoing the settings of an earlier maintenance"
 REFUSALS = (Conflict, NotFound, ValidationFailed, NoScriptForTarget)
 
@@ -151,7 +151,11 @@ def _await_result(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder
         progress.waiting_since = run.now
     if run.now < progress.waiting_since + LATE_REPORT:
         return progress.waiting_since + LATE_REPORT
-    run.halt(node, "It did not report back from its reboot in time. Look at its console, and resume when it runs.")
+    run.halt(
+        node,
+        "The node did not come back from its reboot in time. Check its console, and resume the maintenance when the "
+        "node is running.",
+    )
     return None
 
 
@@ -267,7 +271,7 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
     elif run.dry:
         node.notes = [*node.notes, *(caution.text for caution in restored(report).cautions)]
         if is_broken:
-            node.notes.append(f"{BROKEN} The maintenance will halt before it is drained.")
+            node.notes.append(f"{BROKEN} The maintenance will halt before the node is drained.")
         closed = _describe(node.gates)
         run.finish_node(node, "failed" if closed else "done", closed)
     elif node.package_count == 0 and not maintenance_order.needs_reboot(run, node):
@@ -276,7 +280,7 @@ def _after_scan(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, r
     else:
         run.go(node, "check")
         if is_broken:
-            run.halt(node, f"{BROKEN} If you resume, it is patched and may be rebooted all the same.")
+            run.halt(node, f"{BROKEN} If you resume the maintenance, the node is patched and may be rebooted anyway.")
 
 
 def _after_restoration(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
@@ -310,8 +314,8 @@ def _why_no_work(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, 
     left = f"{restored(report).caution_text(*SOURCE_FAULTS)} {left}".strip()
     waiting = _not_running(run, node)
     if left or waiting:
-        return " ".join([f"Nothing can be installed. {left}" if left else "Its updates are installed.", *waiting])
-    return "It is up to date."
+        return " ".join([f"Nothing can be installed. {left}" if left else "The updates were installed.", *waiting])
+    return "The node is up to date."
 
 
 def _why_not_drained(run: MaintenanceRun, node: MaintenanceNode, scan: StoredOrder, report: Mapping[str, Any]) -> str:
@@ -337,17 +341,17 @@ def _after_patch(run: MaintenanceRun, node: MaintenanceNode) -> None:
     run.go(node, "confirm" if maintenance_order.needs_reboot(run, node) else "settle")
     verdict = run.judge(node)
     if run.request.halt_on == "verdict" and verdict.level in DOWN and not run.progress.aborted_by:
-        outlook = "It is not rebooted until you resume." if node.step == "confirm" else ""
+        outlook = "The node is not rebooted until you resume the maintenance." if node.step == "confirm" else ""
         run.set_state("halted", "halted", f"{node.name}, patch: {' '.join(verdict.headlines())} {outlook}".strip())
     elif node.step == "confirm" and run.request.policy.repair and not run.progress.aborted_by:
         place = patch_status.place_of(maintenance_order.agent_of(run, node))
         if _is_broken(run, place):
-            run.halt(node, f"{BROKEN} It is not rebooted until you resume.")
+            run.halt(node, f"{BROKEN} The node is not rebooted until you resume the maintenance.")
 
 
 def _handle_reading(run: MaintenanceRun, node: MaintenanceNode, child: StoredOrder) -> None:
     if not (reading := reading_of(child)):
-        run.halt(node, "The agent has sent no cluster status.")
+        run.halt(node, "The agent sent no cluster status.")
         return
     if (child.started_at or child.updated_at) < run.now - MAX_READING_AGE:
         run.progress.waiting_since = run.progress.waiting_since or run.now
@@ -445,11 +449,11 @@ def _pass_gates(run: MaintenanceRun, node: MaintenanceNode, reading: ClusterRead
         case "settle":
             run.go(node, "restore")
         case _ if node.boot_problem:
-            run.finish_node(node, "skipped", f"It was patched, but not rebooted. {node.boot_problem}")
+            run.finish_node(node, "skipped", f"The node was patched, but not rebooted. {node.boot_problem}")
         case _ if node.patched and not maintenance_order.needs_reboot(run, node):
             _finish_patched(run, node)
         case _:
-            left = "The reboot was left out." if node.patched else "The patch was not completed."
+            left = "The reboot was skipped." if node.patched else "The patch was not completed."
             run.finish_node(node, "skipped", left if run.progress.aborted_by else f"{left} {NO_TIME}")
 
 
@@ -488,7 +492,7 @@ def _handle_window_end(run: MaintenanceRun) -> None:
         return
     if node.drained and not run.progress.overrun:
         run.progress.overrun = True
-        run.emit("overrun", node, reason=f"The time limit has passed, and {node.name} is still in maintenance.")
+        run.emit("overrun", node, reason=f"The time limit was reached, and {node.name} is still in maintenance.")
     elif not node.drained and run.progress.state in ("paused", "halted"):
         run.finish_node(node, "skipped", run.reason)
         _end(run)

@@ -87,10 +87,10 @@ def wait_reason(tx: Tx, order: StoredOrder, rest: Pause, busy: bool, now: dateti
     if row is None or row.failures < rest.failures:
         return ""
     until = row.failed_at + rest.pause
-    reason = f"Its node failed {counted(row.failures, 'time')} in a row, last with {row.reason}"
+    reason = f"The node failed {counted(row.failures, 'time')} in a row, most recently with {row.reason}"
     if now < until:
-        return f"{reason}; it is paused until {stamp(until)}, unless a user resumes it."
-    return f"{reason}; another order is tried there first." if busy else ""
+        return f"{reason}; the node is paused until {stamp(until)}, unless a user resumes it."
+    return f"{reason}; another task is tried on the node first." if busy else ""
 
 
 def paused_nodes(tx: Tx, ids: Collection[str], rest: Pause, now: datetime) -> Mapping[str, BreakerState]:

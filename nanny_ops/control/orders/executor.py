@@ -151,7 +151,7 @@ class Executor:
 
     async def _perform(self, order: StoredOrder) -> dict[str, Any] | NannyError:
         if order.lease_token > STARTS:
-            return RunFailed(f"It was interrupted {STARTS} times; see the control plane's log.", reason="restart")
+            return RunFailed(f"The task was interrupted {STARTS} times; see the control plane's log.", reason="restart")
         name = self.performers[order.kind].module
         try:
             if name not in self._modules:  # the first import takes longer than other requests may wait

@@ -43,9 +43,8 @@ SWEEP = 200
 #: Topic of the events for operators; agents cannot subscribe to it.
 TOPIC, LAPSED, RENEWED, REMARK = "leases", "lease_lapsed", "lease_renewed", "remark"
 OUTCOME_UNKNOWN = (
-    "The agent that started it stopped responding, and another machine or a new start with its identity "
-    "knows nothing of it; "
-    "it is not run again. A late result is still accepted."
+    "The agent that started the task stopped responding, and the agent that now has its identity has no record of the "
+    "task. The task is not run again. A late result is still accepted."
 )
 
 

@@ -49,7 +49,7 @@ def create(tx: Tx, order: StoredOrder, record: dict[str, Any] | None = None) -> 
 def move(tx: Tx, order: StoredOrder, to: Status, now: datetime, **values: Any) -> StoredOrder:
     """Change the state of an order and send it to its agent. Raises Conflict for an invalid transition."""
     if to not in MOVES[Status(order.status)]:
-        raise Conflict(f"The order is {order.status}; it cannot become {to}.", status=order.status)
+        raise Conflict(f"The task is {order.status}; it cannot become {to}.", status=order.status)
     changed = {**values, "status": to.value, "updated_at": now}
     # A recovered order knows its end before its result arrives.
     known_end = order.finished_at if order.status == Status.RUNNING else None
@@ -179,8 +179,8 @@ def owned(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     if found is not None:
         return found
     if order_store.find(tx, order_id) is None:
-        raise NotFound(f"There is no order '{order_id}'.")
-    raise Forbidden("This order belongs to another agent.")
+        raise NotFound(f"There is no task '{order_id}'.")
+    raise Forbidden("This task belongs to another agent.")
 
 
 def count_end(counts: ProcessMetrics, order: StoredOrder) -> None:

@@ -131,7 +131,7 @@ class OrderKind(Generic[Request, Result, Response]):
 
     def _require_support(self, agent: Agent) -> None:
         if self.name not in agent.features:
-            raise Conflict(f"The agent on {agent.hostname} does not support orders of the kind {self.name}; update it.")
+            raise Conflict(f"The agent on {agent.hostname} does not support tasks of the kind {self.name}; update it.")
 
     def with_warnings(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder:
         """Return the draft of an order that has no parent with the warnings for whoever places it."""
@@ -206,11 +206,11 @@ class OrderKind(Generic[Request, Result, Response]):
         """Return the outcome of an overdue order, and a reason that names the step that did not happen in time."""
         del tx, now
         if order.asked_at is not None and (cause := waiting_for(order)):
-            return Outcome.EXPIRED, f"It was still waiting at its deadline. {cause}"
+            return Outcome.EXPIRED, f"The task was still waiting at its deadline. {cause}"
         return Outcome.EXPIRED, {
-            Status.PENDING: "The agent did not fetch it in time.",
-            Status.DELIVERED: "The agent did not start it in time.",
-        }.get(Status(order.status), "The agent did not report its end in time; a late result is still accepted.")
+            Status.PENDING: "The agent did not fetch the task in time.",
+            Status.DELIVERED: "The agent did not start the task in time.",
+        }.get(Status(order.status), "The agent did not report a result in time; a late result is still accepted.")
 
     def divert(self, tx: Tx, order: StoredOrder, now: datetime) -> StoredOrder | None:
         """Take an order from the agent that asks to begin it, and return its end there; None if the agent keeps it."""
@@ -340,9 +340,9 @@ def waiting_for(order: StoredOrder) -> str:
     if order.status not in {Status.PENDING, Status.DELIVERED}:
         return ""
     if not order.agent_id:
-        return order.reason or "The control plane has not started it yet."
+        return order.reason or "The control plane has not started the task yet."
     if order.asked_at is not None and order.reason:
         return order.reason.removeprefix(WAITS)
     if order.status == Status.DELIVERED:
-        return "Its agent has it and has not asked to begin yet."
-    return "Its agent has not fetched it yet."
+        return "The agent received the task, but has not asked to start it yet."
+    return "The agent has not fetched the task yet."

@@ -69,7 +69,7 @@ def draft(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now
 def draft_step(tx: Tx, person: Person, kind: AnyKind, agent: Agent, request: Any, now: datetime) -> StoredOrder:
     """Do the same for a parent order, whose plan has the warnings."""
     if agent.status == "revoked":
-        raise Conflict("This agent was revoked; it takes no orders.")
+        raise Conflict("This agent was revoked, and accepts no tasks.")
     if refusal := duplicate_service.refusal(tx, agent.team_id, agent.id, now):
         raise Conflict(refusal)
     handler = order_kind.find(kind)
@@ -162,7 +162,7 @@ def end(
     order = get_own(tx, agent, order_id, kind)
     handler = order_kind.find(order.kind)
     if not isinstance(result, handler.result):
-        raise NotFound(f"There is no order '{order_id[:64]}' that takes such a result.")
+        raise NotFound(f"There is no task '{order_id[:64]}' that takes such a result.")
     leases.check(order, result.lease, result.claim)
     outcome = result.outcome if result.outcome in set(Outcome) else Outcome.AGENT_ERROR.value
     kept = handler.read_result(result, succeeded=outcome in GOOD)
@@ -178,7 +178,7 @@ def end(
 
 
 def _noun(kind: AnyKind | None) -> str:
-    return order_kind.find(kind).noun if kind else "order"
+    return order_kind.find(kind).noun if kind else "task"
 
 
 def find_repeated(tx: Tx, kind: AnyKind, idempotency: RequestKey, now: datetime) -> StoredOrder | None:

@@ -74,7 +74,7 @@ def _with_missed_at(tx: Tx, order: StoredOrder, at: datetime | None) -> StoredOr
 def _follow(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder:
     """Return the end of an order for the agent that has had it; ``node`` is empty if the guest is gone."""
     if not node:
-        return _fail(tx, order, Outcome.TARGET_LOST, "The guest is gone; the order was not started.", now)
+        return _fail(tx, order, Outcome.TARGET_LOST, "The guest is gone; the task was not started.", now)
     scope = _scope(tx, order)
     agent = order_target.agent_on(tx, order.team_id, scope, node)
     if agent is None:
@@ -82,7 +82,13 @@ def _follow(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder
     if health(agent.last_seen, now) == "offline":
         return _give_up(tx, order, node, f"The agent there is offline. {_how_to_check(node)}", now)
     if agent.id in order.spec.former_agents:  # an agent never takes up an order that it has dropped
-        return _give_up(tx, order, node, "The guest has moved away and back while it waited. Order again.", now)
+        return _give_up(
+            tx,
+            order,
+            node,
+            "The guest was migrated away and back while the task was waiting. Start the task again.",
+            now,
+        )
     try:
         fitted = order_kind.find(order.kind).for_agent(tx, order, agent, now)
     except (Conflict, NotFound, ValidationFailed) as error:
@@ -94,7 +100,7 @@ def _follow(tx: Tx, order: StoredOrder, node: str, now: datetime) -> StoredOrder
 
 def _hand_over(tx: Tx, order: StoredOrder, node: str, agent: Agent, now: datetime) -> StoredOrder:
     # This update makes the old agent drop the order; the order then belongs to the other agent.
-    reason = f"The guest has moved to {node}; the order went to the agent there."
+    reason = f"The guest was migrated to {node}; the task was passed to the agent there."
     cancelled = replace(order, status=Status.CANCELLED.value, outcome=Outcome.CANCELLED.value, reason=reason)
     lifecycle.announce(tx, cancelled, "update", now)
     spec = order.spec
@@ -119,7 +125,7 @@ def _hand_over(tx: Tx, order: StoredOrder, node: str, agent: Agent, now: datetim
 def _give_up(
     tx: Tx, order: StoredOrder, node: str, why: str, now: datetime, outcome: Outcome = Outcome.TARGET_LOST
 ) -> StoredOrder:
-    return _fail(tx, order, outcome, f"The guest is on {node}; the order was not started. {why}", now)
+    return _fail(tx, order, outcome, f"The guest is on {node}; the task was not started. {why}", now)
 
 
 def _fail(tx: Tx, order: StoredOrder, outcome: Outcome, reason: str, now: datetime) -> StoredOrder:
@@ -127,7 +133,7 @@ def _fail(tx: Tx, order: StoredOrder, outcome: Outcome, reason: str, now: dateti
 
 
 def _how_to_check(node: str) -> str:
-    return f"Run 'nanny-agent status' on {node} to see why, and order again once it reports."
+    return f"Run 'nanny-agent status' on {node} to see why, and start the task again once the agent reports."
 
 
 def _scope(tx: Tx, order: StoredOrder) -> str:

@@ -56,7 +56,7 @@ def find(tx: Tx, agent: Agent, vmid: str | int, lxc_id: str = "") -> Target:
     if guest is None:
         return Target(f"{named or 'lxc'}:{number}", number)
     if guest.gone_at is not None:
-        raise Conflict(f"Guest {number} ({guest.name}) is gone.", vmid=number)
+        raise Conflict(f"Guest {number} ({guest.name}) no longer exists.", vmid=number)
     if named and guest.kind != named:
         raise ValidationFailed(f"vmid: guest {number} ({guest.name}) is {KINDS[guest.kind]}.", field="vmid")
     if guest.template:

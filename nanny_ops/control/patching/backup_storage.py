@@ -20,8 +20,11 @@ from nanny_ops.protocol.pve.volume import DISK, MIN_FREE_BYTES, disk_size, named
 FULLEST = 0.8
 #: The types of storage that take backups and have a server, which may be a guest.
 _REMOTE_KINDS = ("pbs", "nfs", "cifs")
-NO_OTHER_FITS = "It is not backed up into itself, and no other storage of its node takes backups and has room for one."
-NONE_FITS = "No storage of its node takes backups and has room for one; add one, or name one as the backup storage."
+NO_OTHER_FITS = (
+    "The guest cannot be backed up to a storage that it serves, and no other storage of its node accepts backups and "
+    "has enough space."
+)
+NONE_FITS = "No storage of the node accepts backups and has enough space; add a storage, or specify the backup storage."
 
 
 def of_guest(tx: Tx, agent: Agent, guest: Guest | None, wanted: str) -> str:

@@ -141,7 +141,7 @@ def place(tx: Tx, planned: Plan, now: datetime) -> Plan:
     known = agent_store.get_many(tx, {item.agent_id for item in orders})
     for item in known.values():
         if item.status == "revoked" or item.team_id != batch.team_id:
-            raise Conflict(f"The agent on {item.hostname} was revoked or moved just now; place the batch again.")
+            raise Conflict(f"The agent on {item.hostname} was revoked or moved just now; start the batch again.")
     batch_store.add(tx, batch)
     with tx.together():
         for drafted, record in zip(orders, planned.records, strict=True):

@@ -48,7 +48,7 @@ def left_open(tx: Tx, cves: Sequence[str], place: Place) -> str:
     if not cves or not (names := closing(tx, cves, place)):
         return ""
     still = [cve for cve in map(normalize, cves) if closing(tx, [cve], place)]
-    advice = "Check that its repositories offer the fix, and what the order has left."
+    advice = "Check that the target's repositories offer the fix, and which updates the task skipped."
     return f"Still exposed to {join_names(still)}, through {join_names(names)}. {advice}"
 
 
@@ -75,9 +75,9 @@ def restrict(tx: Tx, request: PatchRequest, place: Place, now: datetime) -> Patc
     if wanted := [name for name in names if not first_match(name, request.exclude)]:
         return replace(request, only=wanted)
     if names:
-        raise Conflict(f"The order excludes the packages that close {cves}: {', '.join(names)}.")
+        raise Conflict(f"The task excludes the packages that close {cves}: {', '.join(names)}.")
     if not _awaits_restart(tx, request, place):
-        no_update = f"It has no update that closes {cves}; 'nanny-ops cve show' has its state."
+        no_update = f"The target has no update that fixes {cves}; 'nanny-ops cve show' shows its state."
         raise Conflict(_doubt(tx, request, place, now) or no_update)
     if not request.restart_services:
         raise Conflict(f"The fix for {cves} is installed but not running; give --restart-services, or reboot it.")

@@ -59,7 +59,8 @@ def refusal_by(agent: Agent) -> str:
         return ""
     return (
         f"The agent on {agent.hostname} (version {agent.version or 'unknown'}) saves no packages, and cannot "
-        "downgrade. Update it for the next patch. For now, install the older version by hand, or go back to a snapshot."
+        "downgrade. Update it for the next patch. For now, install the older version by hand, or roll back to a "
+        "snapshot."
     )
 
 

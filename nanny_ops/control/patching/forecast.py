@@ -72,7 +72,7 @@ WITHOUT = {
     "drain": "its maintenance cannot start",
     "prune": "only a later patch removes its expired snapshots",
 }
-BACKUP_INSTEAD = "It gets a backup instead, and is not rolled back automatically."
+BACKUP_INSTEAD = "The guest gets a backup instead, and is not rolled back automatically."
 UNREPORTED = JobToken(state="unknown", reason="Its agent has not reported them; an older one never does.")
 
 
@@ -206,7 +206,10 @@ class Forecast:
         if shield.kind == "snapshot":
             effects.append("a rollback discards them")
         if effects and guest and (changes := guest.body.get("pending_changes")):
-            yield f"It has pending changes in Proxmox VE ({pending_changes.listed(changes)}); {', and '.join(effects)}."
+            yield (
+                f"The guest has pending changes in Proxmox VE ({pending_changes.listed(changes)}); "
+                f"{', and '.join(effects)}."
+            )
 
     def _of_pinned_script(self, machine: Candidate, agent: Agent) -> Iterator[str]:
         policy = self._policy(agent)
@@ -325,7 +328,10 @@ class Forecast:
         if closed := self._closed[agent.id]:
             yield f"{where} {closed}"
         if self._work.offline and not rules.offline_windows:
-            yield f"{where} does not set offline_windows, so it is patched only while the control plane is reached."
+            yield (
+                f"{where} does not set offline_windows, so the target is patched only while the control plane is "
+                "reachable."
+            )
         offline = rules.signatures == "offline"
         if (offline or rules.threshold > 1) and (script_id := self._draft(machine)[0]):
             needing = [script_id, *(hook.script_id for hook in self._work.terms.hooks)]
@@ -416,7 +422,7 @@ def _misspelt(tx: Tx, team_id: str, terms: PatchTerms) -> list[str]:
     named = [*(("excludes", name) for name in terms.exclude), *(("selects", name) for name in terms.only)][:MAX_NAMES]
     known = tx.found(("package names", team_id), lambda: package_store.names(tx, team_id)) if named else []
     return [
-        f"No order has listed a package '{name}', so it probably {verb} nothing. Did you mean '{meant}'?"
+        f"No task has listed a package '{name}', so it probably {verb} nothing. Did you mean '{meant}'?"
         for verb, name in named
         if is_for_package_manager(name)
         and not package_pattern.is_known(name, known)

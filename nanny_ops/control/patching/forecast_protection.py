@@ -29,11 +29,14 @@ from nanny_ops.protocol.pve.volume import (
 from nanny_ops.protocol.snapshot import maker_of
 
 NO_ACCESS = "Its node has no API token for jobs (docs/reference/installation.md, Tokens of Proxmox VE)."
-FUSE = "It may use FUSE; while it has such a mount, it gets no snapshot or new backup, which could hang it."
+FUSE = (
+    "The container may use FUSE. While it has a FUSE mount, no snapshot or backup is taken, because either could hang "
+    "the container."
+)
 NO_BACKUP = "No recent backup is known, and the policy names no storage for a new one."
 NO_BACKUP_OUTSIDE = "No recent backup outside the guest itself is known, and it has no other storage for a new one."
-FREE_ROOM = "It has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their room."
-UNPROTECTED, NOT_PATCHED = "It is patched without a snapshot or backup.", "It is not patched."
+FREE_ROOM = "The guest has snapshots of earlier patches; 'nanny-ops snapshot prune' frees their space."
+UNPROTECTED, NOT_PATCHED = "The guest is patched without a snapshot or backup.", "The guest is not patched."
 
 
 @dataclass(frozen=True)
@@ -116,7 +119,7 @@ def _expected(options: PatchOptions, guest: GuestSetting, now: datetime, *, is_l
             return replace(found, gap=f"{found.gap} Its agent makes no backup instead; update it. {UNPROTECTED}")
         instead = _new_backup(guest, options.backup_storage)
         if instead.kind == "none" and not _guest_gap(guest, "VM.Backup") and _has_recent(options, guest, now):
-            instead = Shield("backup", backup_gap(guest.body), [f"{instead.gap} A recent backup stands in."])
+            instead = Shield("backup", backup_gap(guest.body), [f"{instead.gap} A recent backup is used instead."])
         gap = instead.gap if instead.kind == "backup" else f"{found.gap} {instead.gap}"
         remarks = [*found.remarks, *instead.remarks] if instead.kind == "backup" else []
         found = replace(instead, gap=gap, remarks=remarks, by_token=found.by_token or instead.by_token)
@@ -157,10 +160,11 @@ def _snapshot(guest: GuestSetting) -> Shield:
             return Shield(gap=lack, remarks=[lack])  # the remark explains a backup that is made instead
         if lack_of_room(storage, needed + guest.claimed.get(storage.name, 0), "snapshot"):
             remarks.append(
-                f"The snapshots of the other guests may leave no room for its own on {storage.name} of {storage.node}."
+                f"The snapshots of the other guests may leave no space for this guest's snapshot on {storage.name} of "
+                f"{storage.node}."
             )
     remarks += [
-        f"It may stand still for minutes while a snapshot of its {_gib(size)} of qcow2 on {name} is made or removed."
+        f"The guest may freeze for minutes while a snapshot of its {_gib(size)} of qcow2 on {name} is taken or removed."
         for name, size in guest.stalls.items()
     ]
     if guest.snapshot_series:

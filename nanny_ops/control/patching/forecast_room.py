@@ -40,5 +40,5 @@ def obstacle(
             return f"On {guest.node}: {pool.metadata_level} {pool.metadata_remedy}"
     state = guest.body.get("ha_state") or ""
     if has_snapshot and options.rollback == "auto" and state in HA_STANDSTILL:
-        return f"It could not be rolled back while its HA state is '{state}'. {HA_STANDSTILL[state]}"
+        return f"The guest could not be rolled back while its HA state is '{state}'. {HA_STANDSTILL[state]}"
     return ""

@@ -110,8 +110,8 @@ def begin(tx: Tx, order: StoredOrder, now: datetime, *, amends: bool) -> tuple[S
     missed = [hold for hold in holds if hold.name not in known]
     if not missed or sent.mode == "dry-run":
         return order, ""
-    reason = f"'{missed[0].name}' is held back since the order was placed: {missed[0].reason}"
-    return order, f"{reason} This version of the agent cannot update the order; place it again."
+    reason = f"'{missed[0].name}' was put on hold after the task was requested: {missed[0].reason}"
+    return order, f"{reason} This version of the agent cannot update the task; start the task again."
 
 
 def _matched(

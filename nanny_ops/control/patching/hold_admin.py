@@ -160,7 +160,7 @@ def _package_hint(tx: Tx, row: HeldPackage) -> str:
     known = package_store.names(tx, row.team_id)
     if package_pattern.is_known(row.package, known):
         return ""
-    warning = f"'{row.package}' matches no package that an order has listed so far; the hold applies once one does."
+    warning = f"'{row.package}' matches no package that a task has listed so far; the hold applies once one does."
     for spelling in (updater.as_package(row.package), image_name.as_package(f"*/{row.package}")):
         if any(package_name.stands_for(spelling, name) for name in others):
             return f"{warning} A pattern covers only packages unless it has a prefix, as '{spelling}'."

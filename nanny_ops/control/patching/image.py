@@ -82,20 +82,26 @@ def warnings(tx: Tx, terms: PatchOptions, agent: Agent, place: tuple[str, str]) 
         yield reason
         return
     if projects and terms.rehearse:
-        yield "Updates of images cannot be rehearsed, so it is not patched while it has one. Order them separately."
+        yield (
+            "Image updates cannot be rehearsed, so the guest is not patched while an image update is pending. Update "
+            "the images separately."
+        )
     for project in projects:
         data = first_of(list(dict.fromkeys(item.describe() for item in project.outside)), MAX_PATHS_NAMED)
         if project.why:
             subject = f"The project {project.name} is" if project.name else "Some containers are"
             yield f"{subject} left: {WHY_LEFT.get(project.why, project.why)}. {project.reason}".strip()
         elif project.in_portainer and not terms.portainer_stacks:
-            yield f"The stack {project.name} is left to Portainer. To update it, give --portainer-stacks."
+            yield (
+                f"The stack {project.name} is managed by Portainer, and is skipped. To update the stack, use "
+                "--portainer-stacks."
+            )
         elif data and project.name in terms.accept_outside_data:
             risk = "After its update, the guest is not rolled back automatically."
             yield f"The project {project.name} has data outside the snapshot: {data}. {risk}"
         elif data:
             remedy = f"To update it without a rollback, give --accept-outside-data {project.name}."
-            yield f"The project {project.name} is left, since it has data outside the snapshot: {data}. {remedy}"
+            yield f"The project {project.name} is skipped, because it has data outside the snapshot: {data}. {remedy}"
 
 
 def without_packages(request: Mapping[str, Any]) -> dict[str, Any]:

@@ -19,7 +19,7 @@ def explained(left: Sequence[RemainingPackage]) -> list[RemainingPackage]:
 def _reason(package: RemainingPackage, left: Mapping[str, RemainingPackage]) -> str:
     parts = [f"needs {name}, which {_state(left.get(name))}" for name in package.needs]
     if package.removes:
-        parts.append(f"would remove {', '.join(package.removes)}, which takes --dist-upgrade")
+        parts.append(f"would remove {', '.join(package.removes)}, which requires --dist-upgrade")
     return f"It {', and '.join(parts)}."[:MAX_REASON]
 
 
@@ -32,4 +32,4 @@ def _state(needed: RemainingPackage | None) -> str:
         return f"is on hold in nanny-ops ({needed.reason[:MAX_QUOTED].rstrip('.')})"
     if needed.why in {"pinned", "excluded"}:
         return f"is {describe_reason(needed.why)}"
-    return f"is left too ({describe_reason(needed.why)})"
+    return f"is skipped too ({describe_reason(needed.why)})"

@@ -32,8 +32,11 @@ def verify(agent: Agent, reboot: StoredOrder | None) -> tuple[Literal["ok", "unk
     if reboot is None or (wanted := reboot.request_as(RebootSpec).kernel) in (None, agent.kernel_version):
         return "ok", ""
     if (agent.last_seen or EPOCH) < (reboot.finished_at or EPOCH) + REPORTED_WITHIN:
-        return "unknown", f"It has not reported the kernel {wanted} yet."
-    return "failed", f"After its reboot it runs the kernel {agent.kernel_version or '?'}, not {wanted}. {REMEDY}"
+        return "unknown", f"The node has not reported the kernel {wanted} yet."
+    return (
+        "failed",
+        f"After the reboot, the node runs the kernel {agent.kernel_version or '?'} instead of {wanted}. {REMEDY}",
+    )
 
 
 def futile_reason(tx: Tx, patch: StoredOrder, report: Mapping[str, Any]) -> str:
@@ -45,4 +48,6 @@ def futile_reason(tx: Tx, patch: StoredOrder, report: Mapping[str, Any]) -> str:
     last, _ = order_store.page(tx, "reboot", [patch.team_id], 1, 0, **filters)
     if not last or last[0].request_as(RebootSpec).kernel != newest:
         return ""
-    return f"Its last reboot started the kernel {running}, not {newest}, so it is not rebooted again. {REMEDY}"
+    return (
+        f"The last reboot started the kernel {running} instead of {newest}, so the node is not rebooted again. {REMEDY}"
+    )

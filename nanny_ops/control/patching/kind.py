@@ -97,7 +97,7 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
     """Patches of hosts and guests. ``gate/kind.py`` adds whether one may begin, and ``result.py`` takes results."""
 
     name = "patch"
-    noun = "patch order"
+    noun = "patch task"
     request, result, response = PatchRequest, ResultMetadata, PatchOperation
     channel = PATCH_OPERATIONS
     lifetime = timedelta(seconds=DEFAULT_EXPIRY)
@@ -219,7 +219,12 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         advice += patch_story.downgrade_step(tx, order, verdict)
         found = replace(found, is_suspect_outdated=next_steps.corrected(tx, order, verdict) != verdict)
         if _has_guessed_wrong(order, report):
-            advice = ["The system of this VM was unknown, and has now been read. Order again to use its own script."]
+            advice = [
+                (
+                    "The operating system of this VM was unknown, and has now been detected. Start the task again to "
+                    "use the matching script."
+                )
+            ]
         found = replace(found, explanation=explanation.of(tx, order), rebooted_since=_was_rebooted(tx, order))
         if report is not None and report.pins:
             fixes = pinned_fixes.describe(tx, order.team_id, status_update.place(tx, order), report.pins)
@@ -236,7 +241,10 @@ class PatchKind(OrderKind[PatchRequest, ResultMetadata, PatchOperation]):
         script = scripts.named(tx, order.script_id or "", [agent.team_id])
         script, node_script = _for_node(tx, agent, target, script)
         if script.id != order.script_id or not all(supports(agent, name) for name in options.relied_on(spec)):
-            raise Conflict(f"It was made for another version of the agent than that on {agent.hostname}. Order again.")
+            raise Conflict(
+                f"The task was created for a different agent version than the one on {agent.hostname}. Start the task "
+                "again."
+            )
         verified = order_store.find(tx, spec.verifies) if spec.verifies and order.parent_id else None
         if verified and not carried_baseline.can_check(tx, verified, agent):  # its parent has a simpler check
             raise Conflict(f"The agent on {agent.hostname} cannot compare the guest with its state before the patch.")
@@ -347,7 +355,7 @@ def release(tx: Tx, person: Person, order_id: str, now: datetime) -> StoredOrder
     order = order_service.get(tx, person, order_id, KIND.name)
     person.require(order.team_id, "operator", "patch")
     if Status(order.status) not in ENDED:
-        raise Conflict(f"The order is {order.status}; cancel it before its target is released.", status=order.status)
+        raise Conflict(f"The task is {order.status}; cancel it before its target is released.", status=order.status)
     if order.held_until is None:
         return order
     leases.release(tx, order, now)
@@ -479,7 +487,7 @@ def _refuse_held(only: Sequence[str], held: Sequence[Hold]) -> None:
         if pattern := package_pattern.first_match(name, by_pattern):
             item = by_pattern[pattern]
             until = f" until {item.expires_at}" if item.expires_at else ""
-            raise Conflict(f"'{name}' is held back{until}: {item.reason}", package=name)
+            raise Conflict(f"'{name}' is held{until}: {item.reason}", package=name)
 
 
 def _spec_of(request: PatchRequest, held: Sequence[Hold]) -> PatchSpec:

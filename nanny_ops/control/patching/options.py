@@ -49,8 +49,8 @@ from nanny_ops.protocol.probe import CHECKS_FOLDER, Probe
 from nanny_ops.protocol.text.example_address import WHY, is_example
 
 ONE_ARGUMENT = (
-    "this agent passes a script a single argument; an order for it may have one of exclude, only, security_only, "
-    "the script's other options and a single argument in script_args"
+    "this agent passes a script a single argument; a task for it may have one of exclude, only, security_only, the "
+    "script's other options and a single argument in script_args"
 )
 T = TypeVar("T", bound=PatchOptions)
 PLAIN = asdict(PatchOptions())

@@ -32,8 +32,8 @@ REASONS = {
     "pinned": "pinned in the package manager",
     "kept_back": "kept back by its dependencies",
     "phased": "phased update",
-    "excluded": "excluded in the order",
-    "not_selected": "not selected in the order",
+    "excluded": "excluded in the task",
+    "not_selected": "not selected in the task",
     "not_security": "not a security update",
     "exception": "on hold",
     "conffile": "changed configuration file",
@@ -167,7 +167,7 @@ def describe_left(
     fixes, unrated = ([row for row in left if row.security is rating] for rating in (True, None))
     return " ".join(
         f"{start} {_name_with_reasons(rows, details)}."
-        for start, rows in (("Security fixes not installed:", fixes), ("Unrated updates not installed:", unrated))
+        for start, rows in (("Security updates not installed:", fixes), ("Unrated updates not installed:", unrated))
         if rows
     )
 
@@ -179,7 +179,7 @@ def describe_reason(left_because: str) -> str:
 
 def describe_stored_reason(left_because: str) -> str:
     """Return those words for a later reader; a hold may have been released or have expired by then."""
-    return "was on hold at the last check" if left_because == "exception" else describe_reason(left_because)
+    return "was on hold at the last update check" if left_because == "exception" else describe_reason(left_because)
 
 
 def _name_with_reasons(rows: Sequence[package_store.Package], details: Mapping[str, str]) -> str:

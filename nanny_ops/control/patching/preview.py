@@ -54,16 +54,16 @@ def apply_dry_run(tx: Tx, person: Person, request: PatchRequest, target: str, he
         if getattr(request, name) != value:
             raise ValidationFailed(f"{name}: is inherited from the dry run of as_shown; omit it.", field=name)
     if request.update_images:
-        raise ValidationFailed("update_images: a dry run binds only packages; omit as_shown.", field="update_images")
+        raise ValidationFailed("update_images: a dry run covers only packages; omit as_shown.", field="update_images")
     if request.run_updaters:
-        raise ValidationFailed("run_updaters: a dry run binds only packages; omit as_shown.", field="run_updaters")
+        raise ValidationFailed("run_updaters: a dry run covers only packages; omit as_shown.", field="run_updaters")
     if request.mode != "apply":
         raise ValidationFailed("as_shown: is for mode apply.", field="as_shown")
     dry = order_service.get(tx, person, request.as_shown, "patch")
     if (dry.agent_id, dry.target) != (request.agent_id, target):
-        raise Conflict(f"{dry.id} was for {dry.target} of {dry.agent_id}; order a dry run of this target first.")
+        raise Conflict(f"{dry.id} was for {dry.target} of {dry.agent_id}; start a dry run of this target first.")
     if dry.spec.mode != "dry-run" or dry.status != Status.COMPLETED:
-        raise Conflict(f"{dry.id} is not a successful dry run; order one first.", status=dry.status)
+        raise Conflict(f"{dry.id} is not a successful dry run; start a dry run first.", status=dry.status)
     shown = dry.request_as(PatchSpec)
     taken = {name: getattr(shown, name) for name in INHERITED_FIELDS if name != "script_id"}
     script = scripts.named(tx, dry.script_id or "", [dry.team_id])
@@ -118,11 +118,11 @@ def _names(dry: StoredOrder, changes: Sequence[PackageChange], held: Collection[
         raise Conflict(f"{dry.id} shows no package to upgrade, so there is nothing to do as shown.")
     if len(names) > MAX_PACKAGES:
         raise Conflict(
-            f"{dry.id} shows {len(names)} packages; {MAX_PACKAGES} at most can be named, so order without it."
+            f"{dry.id} shows {len(names)} packages, but as_shown supports at most {MAX_PACKAGES}; omit as_shown."
         )
     free = [name for name in names if not first_match(name, held)]
     if not free:
-        raise Conflict(f"All packages that {dry.id} shows are now held back.", package=names[0])
+        raise Conflict(f"All packages that {dry.id} shows are now held.", package=names[0])
     return free
 
 

@@ -55,7 +55,7 @@ MAX_ROWS, MAX_ORDERS = 100_000, 500
 PUT_OFF = "put_off"
 #: The new state of a snapshot by the outcome of its removal; other outcomes leave it unchanged.
 STATE_BY_RESULT = {"removed": "removed", "gone": "gone"}
-WAITS = "Its removal stalls the guest, and waits for the next window."
+WAITS = "Removing the snapshot stalls the guest, so the removal waits for the next window."
 #: Returns start and end of the open or next window for the guest of a patch.
 WindowOf = Callable[[Tx, str, datetime], tuple[datetime, datetime]]
 
@@ -84,7 +84,7 @@ class PruneKind(OrderKind[PruneRequest, PruneResult, Prune]):
     request, result, response = PruneRequest, PruneResult, Prune
     channel = PRUNE_OPERATIONS
     placed_by = "POST /api/prunes or 'nanny-ops snapshot prune'"
-    uncancellable = "The agent has started to remove them; the order can no longer be cancelled."
+    uncancellable = "The agent has started to remove the snapshots; the task can no longer be cancelled."
 
     def for_agent(self, tx: Tx, order: StoredOrder, agent: Agent, now: datetime) -> StoredOrder:
         """Also raise Conflict for backups, if the agent removes only snapshots."""
@@ -328,7 +328,7 @@ class _Choice:
         """Return why a snapshot cannot be removed, as a code and a sentence; both are empty if it can."""
         guest, agent = self.guests.get((row.scope, row.vmid)), self.agent(row)
         if row.state not in MANAGED_STATES or row.operation_id is None:
-            return "foreign", "Its name has the prefix of nanny-ops, but no known order made it."
+            return "foreign", "The name has the prefix of nanny-ops, but no known task took the snapshot."
         if row.operation_id in self.busy:
             return "in_use", f"{row.operation_id} has not ended and may still roll the guest back to it."
         presence = self.readings.get_presence(row, guest)

@@ -37,12 +37,12 @@ from nanny_ops.protocol.text.clock import stamp, stamp_optional
 UNSUPPORTED = "The agent on {} (version {}) does not support reboots; update it."
 CONTAINERS = "this is a virtual machine; this agent can reboot containers and hosts only."
 UNCONFIRMED_REBOOT = (
-    "The agent acknowledged the reboot, and no report has shown in time that the target restarted; it is unknown "
-    "whether it did. A report of the next hour that shows it is still accepted."
+    "The agent acknowledged the reboot, but no report confirmed it in time, so it is unknown whether the target "
+    "restarted. A confirmation within the next hour is still accepted."
 )
 UNREPORTED = (
-    "The agent began the reboot and did not report again in time; its outcome is unknown. A late result is "
-    "still accepted."
+    "The agent started the reboot and did not report again in time, so the result is unknown. A late result is still "
+    "accepted."
 )
 
 

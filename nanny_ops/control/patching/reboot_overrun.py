@@ -14,7 +14,7 @@ from nanny_ops.control.patching.store import reboot_store
 
 #: How long an overdue reboot may still be reported, as to a control plane that has just started.
 LATE_REPORT = timedelta(minutes=2)
-REASON = "It did not report back from its reboot in time. Look at its console."
+REASON = "The node did not come back from its reboot in time. Check its console."
 
 
 def announce(tx: Tx, now: datetime) -> None:

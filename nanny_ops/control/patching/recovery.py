@@ -79,7 +79,7 @@ def _rebuild(
         or not _ID.fullmatch(order_id)
         or (record.get("id"), record.get("agent_id")) != (order_id, agent.id)
     ):
-        raise ValidationFailed("record: it is no order of this agent with this ID.", field="record")
+        raise ValidationFailed("record: it is no task of this agent with this ID.", field="record")
     built = order_service.build(order_kind.find(kind).name, agent, _draft(kind, record), agent.id, now, now)
     _require_own_guest(tx, agent, built.vmid)
     return replace(built, id=order_id, created_at=started_at)

@@ -69,10 +69,10 @@ def decide(tx: Tx, person: Person, order_id: str, action: Action, now: datetime)
     order = order_service.get(tx, person, order_id, "patch")
     person.require(order.team_id, "operator", "patch")
     if (wait := of(order)) is None:
-        raise Conflict(f"The order is {order.status}, and does not wait for a repair.", status=order.status)
+        raise Conflict(f"The task is {order.status}, and does not wait for a repair.", status=order.status)
     if now >= parse_stamp(wait.until):
         raise Conflict(
-            f"Its wait has ended at {wait.deadline()}, so its node rolls the guest back.", status=order.status
+            f"The wait for a repair ended at {wait.deadline()}, so the node rolls the guest back.", status=order.status
         )
     if order.silent_at is not None:
         raise Conflict(

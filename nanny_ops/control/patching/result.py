@@ -81,7 +81,7 @@ def expected(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     """Return the agent's patch order. Raises NotFound, or Forbidden for another agent's."""
     order = with_script(tx, agent, order_id)
     if order.kind != "patch":
-        raise NotFound(f"There is no patch order '{order_id}'.")
+        raise NotFound(f"There is no patch task '{order_id}'.")
     return order
 
 
@@ -89,7 +89,7 @@ def with_script(tx: Tx, agent: HostAgent, order_id: str) -> StoredOrder:
     """Return the agent's order that runs a script. Raises NotFound, or Forbidden for another agent's."""
     order = lifecycle.owned(tx, agent, order_id)
     if order.script_id is None and order.kind != "patch":
-        raise NotFound(f"There is no order '{order_id}' that runs a script.")
+        raise NotFound(f"There is no task '{order_id}' that runs a script.")
     return order
 
 
@@ -100,7 +100,7 @@ def report_steps(tx: Tx, agent: HostAgent, order_id: str, steps: Sequence[Step],
     """
     order = expected(tx, agent, order_id)
     if order.result is not None:
-        raise Conflict(f"The order is {order.status}.", status=order.status)
+        raise Conflict(f"The task is {order.status}.", status=order.status)
     _emit_steps(tx, order, steps, _step_outcomes(tx, order), now)
     if any((step.name, step.outcome) == (WATCH, RUNNING) for step in steps):
         leases.make_room(tx, order, now)
@@ -187,7 +187,7 @@ def ingest(
     if held is not None or (to not in MOVES[Status(order.status)] and to != order.status):
         log.warning("second result", operation=order.id, held=order.outcome, refused=outcome)
         _release_target(tx, order, metadata, now)
-        return Ingested(order, f"The order has ended as {order.status}; its first result is kept.", False)
+        return Ingested(order, f"The task already ended as {order.status}; its first result is kept.", False)
     _emit_rest(tx, order, metadata.report, outputs, now)
     kept = _kept(order, metadata, receipt) | image.summary(order, metadata.report)
     kept |= updater.summary(order, metadata.report)

@@ -98,9 +98,9 @@ def to_previewed_patch(tx: Tx, batch: Batch, wanted: PatchTerms, seen: int, *, p
     if terms.mode != "dry-run" or any(order.status in OPEN for order in orders):
         raise Conflict("Only a dry run that has ended can be applied. Wait for its end, or cancel the rest of it.")
     if (set(wanted.exclude), wanted.security_only) != (set(terms.exclude), terms.security_only):
-        raise Conflict("You have changed the exclusions. Repeat the dry run to see their effect; nothing was ordered.")
+        raise Conflict("You changed the exclusions. Repeat the dry run to see their effect; nothing was started.")
     if len(completed) != seen:
-        raise Conflict("Another result has arrived. Review the packages again; nothing was ordered.")
+        raise Conflict("Another result arrived. Review the packages again; nothing was started.")
     idle = {order.id for order in completed if not order.result_as(PatchSummary).package_count}
     if len(idle) == len(completed):
         raise Conflict("The dry run shows nothing to install.")
@@ -136,7 +136,7 @@ def of_batch(tx: Tx, batch: Batch, orders: Sequence[StoredOrder], now: datetime)
     planned = batches.preview(plan)
     left_out: dict[str, list[str]] = {}
     for item in planned.skipped:
-        left_out.setdefault(f"It is not patched. {item.reason}", []).append(item.name)
+        left_out.setdefault(f"The guest is not patched. {item.reason}", []).append(item.name)
     review.warnings = [*warning_lines(left_out), *planned.warnings]
     if not plan.orders and any(item.why == "refused" for item in planned.skipped):
         return review  # where patches are not allowed, the list is the purpose of a dry run

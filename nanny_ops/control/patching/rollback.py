@@ -43,7 +43,7 @@ from nanny_ops.protocol.text.plural import first_of
 #: Outcomes after which the guest was rolled back, and those after which it may have been.
 DONE = (Outcome.OK, Outcome.TARGET_STOPPED)
 DOUBTFUL = (Outcome.ROLLBACK_FAILED, Outcome.UNKNOWN, Outcome.AGENT_ERROR)
-UNCHECKED = "It has not been checked since its rollback."
+UNCHECKED = "No health check has run since the rollback."
 BY_HAND = "Roll it back in Proxmox VE."
 
 
@@ -186,8 +186,8 @@ def _creating_patch(tx: Tx, guest: Guest, request: RollbackRequest, now: datetim
         return request.patch_id
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", request.snapshot)) is None:
         raise ValidationFailed(
-            f"snapshot: nanny-ops has made no snapshot {request.snapshot!r} of guest {guest.vmid}, and uses no "
-            f"other; 'nanny-ops snapshot list --guest {guest.vmid}' shows those that it has made.",
+            f"snapshot: nanny-ops did not take a snapshot {request.snapshot!r} of guest {guest.vmid}, and only rolls "
+            f"back to its own snapshots; 'nanny-ops snapshot list --guest {guest.vmid}' lists them.",
             field="snapshot",
         )
     _require_usable(tx, snapshot.to_responses(tx, [row], now)[0])
@@ -201,7 +201,7 @@ def _require_usable(tx: Tx, row: SnapshotRow) -> None:
     if row.there is False:
         raise Conflict(f"The snapshot {row.name} does not exist any more. {row.why}".strip())
     if row.operation_id is None:
-        raise Conflict(f"No known order made the snapshot {row.name}, so nanny-ops does not use it. {BY_HAND}")
+        raise Conflict(f"No known task took the snapshot {row.name}, so nanny-ops does not use it. {BY_HAND}")
     if row.in_use:
         if (order := order_store.find(tx, row.operation_id)) and (wait := repair_wait.of(order)):
             raise Conflict(wait.describe(str(row.vmid)))
@@ -211,14 +211,17 @@ def _require_usable(tx: Tx, row: SnapshotRow) -> None:
 def _require_free(tx: Tx, guest: Guest, now: datetime, *, is_automatic: bool) -> None:
     """Raise Conflict for the control plane's own guest, and for one whose snapshots another order is about."""
     if any(own.id == guest.id for own in own_machine.guests(tx, guest.team_id, [guest.scope])):
-        raise Conflict(f"The control plane runs in guest {guest.vmid}, and would lose this order with it. {BY_HAND}")
+        raise Conflict(
+            f"The control plane runs in guest {guest.vmid}, so the rollback would discard the record of this task. "
+            f"{BY_HAND}"
+        )
     target = f"{guest.kind}:{guest.vmid}"
     if (holder := lease_store.on_target(tx, guest.scope, target, now)) and (wait := repair_wait.of(holder)):
         raise Conflict(wait.describe(str(guest.vmid)))
     for other in prune_store.open_on(tx, guest.scope, target):
         if is_automatic and other.kind == "prune":  # an earlier night's snapshot expires at this hour; they take turns
             continue
-        raise Conflict(f"The order {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
+        raise Conflict(f"The task {other.id} about the snapshots of guest {guest.vmid} is {other.status}.")
 
 
 def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> None:
@@ -226,8 +229,8 @@ def _require_allowed(tx: Tx, agent: Agent, vmid: int | None, now: datetime) -> N
     if KIND.name not in agent.features:
         version = agent.version or "unknown"
         raise Conflict(
-            f"The agent on {agent.hostname} (version {version}) cannot roll a guest back on order. "
-            "Update the agent, or roll the guest back in Proxmox VE."
+            f"The agent on {agent.hostname} (version {version}) cannot roll a guest back on request. Update the "
+            "agent, or roll the guest back in Proxmox VE."
         )
     if (policy := policies.get_policy(tx, agent)) is not None:
         limited = policy.scripts is not None or policy.signatures == "offline" or policy.threshold > 1
@@ -240,13 +243,16 @@ def _effects(guest: Guest) -> list[str]:
     stop = "HA powers the guest off" if guest.body.get("ha_state") else "The guest is powered off"
     power = {
         "running": f"{stop} without a shutdown, and it is started again afterwards.",
-        "stopped": "The guest is stopped, and stays so.",
+        "stopped": "The guest is stopped, and stays stopped.",
     }
     return [
-        "All that was written to its disks since the snapshot is lost for good: files, databases, mail and logs.",
-        "Its configuration in Proxmox VE returns to that time too.",
+        (
+            "All data written to the guest's disks since the snapshot is permanently lost: files, databases, mail and "
+            "logs."
+        ),
+        "The guest's configuration in Proxmox VE is rolled back too.",
         power.get(guest.status, "If the guest runs, it is powered off without a shutdown and started again."),
-        "The updates since then are undone. Recent ones are then held back; see 'nanny-ops hold list'.",
+        "The updates installed since the snapshot are undone. Recent updates are then held; see 'nanny-ops hold list'.",
     ]
 
 
@@ -255,21 +261,21 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
     named = naming.in_command(tx, guest.team_id, guest.scope, f"{guest.kind}:{guest.vmid}")
     if downgrade_offer.of(tx, (guest.scope, f"{guest.kind}:{guest.vmid}"), named, ()).command:
         warnings.append(
-            f"To take back only the harmful update and keep all data, run '{downgrade_offer.command(named)}'."
+            f"To downgrade only the faulty update and keep all data, run '{downgrade_offer.command(named)}'."
         )
     if (row := snapshot_store.named(tx, guest.scope, guest.vmid, "snapshot", name)) and _undoes_upgrade(tx, row):
         warnings.append("The guest was upgraded to another release since this snapshot, and returns to the old one.")
     if row and (earlier := _of_earlier_try(tx, row)):
         warnings.append(
-            "This undoes only a part of a run: the updates of its earlier tries stay. "
-            f"'nanny-ops snapshot rollback {earlier}' undoes those too."
+            "This undoes only part of a run: the updates of earlier test installations stay. 'nanny-ops snapshot "
+            f"rollback {earlier}' undoes those updates too."
         )
     if changes := guest.body.get("pending_changes"):
         warnings.append(f"Its pending changes in Proxmox VE are discarded ({pending_changes.listed(changes)}).")
     if row and (files := _outside_files(tx, row.operation_id)):
         warnings.append(f"The snapshot lacks {first_of(files, 3)}. The old programs may fail on the newer data.")
     if guest.lock:
-        warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE rolls no locked guest back.")
+        warnings.append(f"The guest is locked ({guest.lock}). Proxmox VE cannot roll back a locked guest.")
     if guest.body.get("ha_state") == "error":
         warnings.append("The HA state of the guest is 'error', in which HA would not start it again.")
     listed = snapshot_status.listed_in(guest.body)
@@ -282,7 +288,8 @@ def _warnings(tx: Tx, guest: Guest, name: str) -> list[str]:
         )
     if series := guest_disks.snapshot_series(tx, guest):
         warnings.append(
-            f"Another tool makes ZFS snapshots of its disks ({', '.join(series)}). If one is newer than {name}, the "
-            "rollback is refused before the guest is stopped, and the reason names those to remove."
+            f"Another tool takes ZFS snapshots of the guest's disks ({', '.join(series)}). If such a snapshot is "
+            f"newer than {name}, the rollback is refused before the guest is stopped, and the error lists the "
+            "snapshots to remove."
         )
     return warnings

@@ -26,7 +26,7 @@ def refusal_by(agent: Agent, spec: PatchSpec) -> str:
     """Return why an order must not run on the agent to which it has followed its guest; empty if it may."""
     if not spec.served_storages or _for_agent(spec, agent) == spec:
         return ""
-    return f"The guest serves a storage, and has moved to the older agent on {agent.hostname}; order it again."
+    return f"The guest serves a storage, and has moved to the older agent on {agent.hostname}; start the task again."
 
 
 def _for_agent(spec: PatchSpec, agent: Agent) -> PatchSpec:
@@ -39,13 +39,15 @@ def describe(served: Served, options: PatchOptions, agent: Agent | None, *, rebo
     if not served.storages:
         return
     when = ", once no backup writes there" if agent and SERVED_STORAGES in agent.features else ""
-    words = [f"It serves {named_storages(served.storages)}, so it is patched alone{when}."]
+    words = [
+        f"The guest serves {named_storages(served.storages)}, so no other target is patched at the same time{when}."
+    ]
     if options.rollback == "auto" and options.protect.endswith("snapshot"):
-        words.append("It is not rolled back automatically, since other guests could lose data.")
+        words.append("The guest is not rolled back automatically, because other guests could lose data.")
     if options.backup_storage in served.storages:
-        words.append(f"It is not backed up to {options.backup_storage}.")
+        words.append(f"The guest is not backed up to {options.backup_storage}.")
     if reboots and served.why_it_must_run:
-        words.append(f"{served.why_it_must_run} While they run, its reboot is left to you.")
+        words.append(f"{served.why_it_must_run} While those guests are running, you must reboot this guest manually.")
     yield " ".join(words)
 
 
@@ -60,5 +62,5 @@ def warnings(tx: Tx, agent: Agent, guest: Guest) -> Iterator[str]:
 def rollback_warnings(tx: Tx, guest: Guest) -> Iterator[str]:
     """Yield what the preview of a rollback by hand says."""
     if (served := storage_server.served_by(tx, guest.scope, guest.vmid)).storages:
-        loss = "What other guests have stored on its disks since the snapshot is lost."
-        yield f"It serves {named_storages(served.storages)}. {loss} {served.why_it_must_run}".rstrip()
+        loss = "Data that other guests have stored on this guest's disks since the snapshot is lost."
+        yield f"The guest serves {named_storages(served.storages)}. {loss} {served.why_it_must_run}".rstrip()

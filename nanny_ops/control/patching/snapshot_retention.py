@@ -59,7 +59,7 @@ def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: date
         return []
     earlier = _earlier(tx, agent, vmid)
     if spared := [row.name for row in _of_late_failures(tx, earlier, agent.id)]:
-        return [f"Patches remove no snapshot while the way back from a failure is kept: {join_names(spared)}."]
+        return [f"Patches remove no snapshot while a rollback path from a failure is kept: {join_names(spared)}."]
     if count == ANY_COUNT:
         return []
     removable = _removable(tx, earlier, agent.id)
@@ -67,7 +67,9 @@ def warnings(tx: Tx, options: PatchOptions, agent: Agent, vmid: int, start: date
     names = [row.name for row in removable[:surplus] if row.expires_at is None or row.expires_at > start]
     if not names:
         return []
-    return [f"A good patch removes {join_names(names)} early, since it keeps {counted(count, 'snapshot')}."]
+    return [
+        f"A successful patch removes {join_names(names)} early, because it keeps only {counted(count, 'snapshot')}."
+    ]
 
 
 def removed_by(tx: Tx, patch: StoredOrder, report: PatchReport, rows: Sequence[Snapshot]) -> list[str]:

@@ -20,7 +20,7 @@ from nanny_ops.protocol.snapshot import backup_name
 from nanny_ops.protocol.text.clock import parse_reported
 from nanny_ops.protocol.verdict import PASSED
 
-KEPT = "Its order keeps backups; remove it in Proxmox VE."
+KEPT = "The task that created the backup keeps backups; remove the backup in Proxmox VE."
 
 
 def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: datetime) -> None:
@@ -39,7 +39,7 @@ def remember(tx: Tx, order: StoredOrder, report: PatchReport | None, now: dateti
     for known in rows:
         name = backup_name(known.name) if known.kind == "backup" else known.name
         if name in removed and snapshot_retention.existed_during(known, order):
-            snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason=f"{order.id} has removed it.")
+            snapshot.mark(tx, known, "removed", now, removed_by=order.id, reason=f"Removed by {order.id}.")
 
 
 def let_expire(tx: Tx, patch: StoredOrder) -> None:

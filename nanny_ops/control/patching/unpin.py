@@ -131,9 +131,9 @@ def remove_now(tx: Tx, team_id: str, places: Collection[Place], now: datetime) -
                 staying.setdefault(placed, []).append(target.name)
             else:
                 ordered.append(target.name)
-    sentences = [f"The apt pins that have ended are being removed from {join_names(ordered)}."] if ordered else []
+    sentences = [f"The obsolete apt pins are being removed from {join_names(ordered)}."] if ordered else []
     for obstacle, names in staying.items():
-        sentences.append(f"The apt pins that have ended stay on {join_names(names)} for now. {obstacle}")
+        sentences.append(f"The obsolete apt pins stay on {join_names(names)} for now. {obstacle}")
     if staying:
         sentences.append("nanny-ops removes these pins automatically as soon as that is possible.")
         sentences.append(f"To remove all pins by hand, delete {PIN_FILE} there.")

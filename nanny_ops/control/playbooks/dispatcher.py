@@ -42,7 +42,7 @@ MIN_INTERVAL = 0.1
 SWEEP = 600.0
 #: Time for a supervisor to start, maximum attempts to start it, and time for it to exit when asked to.
 START_TIMEOUT, TRIES, GRACE = timedelta(seconds=30), 3, timedelta(seconds=60)
-LOST = "Its process is gone and left no result; its events show what it did until then. It is never run again."
+LOST = "The playbook process ended without a result; its events show what it did until then. The run is not repeated."
 
 
 @dataclass
@@ -170,7 +170,7 @@ class PlaybookRunner:
         spec = spec_of(run)
         entry = self.catalogue.find(spec.playbook)
         if self.catalogue.digest(entry, spec.vars) != spec.digest:
-            raise Conflict("The playbook's files have changed since it was ordered.")
+            raise Conflict("The playbook's files have changed since it was requested.")
         terms = self.settings
         folder = self.folders.of(run.id)
         foreign = run.team_id if run.team_id != DEFAULT else ""

@@ -202,7 +202,9 @@ def stop(tx: Tx, run: StoredOrder, now: datetime) -> StoredOrder:
     lifecycle.log_audit(tx, run, "cancel", now)
     run = lifecycle.change(tx, run, result=_result(run, cancel_requested_at=stamp(now)))
     if run.status == Status.PENDING:
-        return _end(tx, run, RunResult(outcome=RunOutcome.CANCELLED, reason="It was cancelled before it began."), now)
+        return _end(
+            tx, run, RunResult(outcome=RunOutcome.CANCELLED, reason="The run was cancelled before it started."), now
+        )
     return run
 
 
@@ -269,7 +271,9 @@ def delete_old(tx: Tx, home: str, terms: Settings, now: datetime) -> list[str]:
 
 def tidy_orphans(tx: Tx, present: Collection[str], terms: Settings, before: datetime, now: datetime) -> None:
     """For homes that are not ``present``, end the runs that wait since before an instant, and delete old ones."""
-    gone = RunResult(outcome=RunOutcome.REFUSED, reason="Its control plane went down before it began; order it again.")
+    gone = RunResult(
+        outcome=RunOutcome.REFUSED, reason="Its control plane went down before it began; start the task again."
+    )
     for home in playbook_run_store.homes(tx).difference(present):
         for run in playbook_run_store.open_of(tx, home):
             if run.status == Status.PENDING and run.created_at < before:
@@ -344,7 +348,7 @@ def _find_check(runs: Sequence[StoredOrder], fingerprint: str) -> str:
             return run.id
     raise Conflict(
         "No check of this playbook with these variables and hosts has succeeded recently, or its files have changed "
-        "since; order it with 'check' first, or with 'no_check_first' and a reason."
+        "since; start it with 'check' first, or with 'no_check_first' and a reason."
     )
 
 

@@ -31,7 +31,7 @@ EXAMPLES: dict[str, Any] = {
 }
 CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
     **FORBIDDEN,
-    200: {"description": "The order that the same Idempotency-Key created before", "model": PatchOperation},
+    200: {"description": "The task that the same Idempotency-Key created before", "model": PatchOperation},
     404: {"description": "No such agent or script"},
     409: {
         "description": "The target is a host, the control plane's guest or no Debian 12, its agent or the policy does "
@@ -41,7 +41,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 
 DECISION_RESPONSES: dict[int | str, dict[str, Any]] = {
     **FORBIDDEN,
-    404: {"description": "No such order"},
+    404: {"description": "No such task"},
     409: {"description": "It does not wait for a repair"},
 }
 
@@ -74,8 +74,8 @@ add_routes(
     result=Route(
         "Store the result of a readiness check. Idempotent; the first result is kept.",
         {
-            403: {"description": "The order belongs to another agent"},
-            404: {"description": "No such order"},
+            403: {"description": "The task belongs to another agent"},
+            404: {"description": "No such task"},
             409: {"description": "Another claim holds the lease"},
         },
         {"ready": {"value": {"outcome": "ok", "lease": 1, "readiness": {"state": "ready"}}}},
@@ -91,9 +91,9 @@ async def create_release_upgrade(
     response: Response,
     idempotency_key: Key = "",
 ) -> PatchOperation:
-    """Order the upgrade of a guest from Debian 12 to 13; needs the role operator.
+    """Request the upgrade of a guest from Debian 12 to 13; needs the role operator.
 
-    It is a patch order, which is read, followed and cancelled below ``/api/patches``.
+    It is a patch task, which is read, followed and cancelled below ``/api/patches``.
     """
     order, new = await agent_query.place(
         control, lambda tx: upgrade.place(tx, person, body, idempotency_key, control.clock())

@@ -38,7 +38,10 @@ def obstacle(agent: Agent | None, target: str, known: ReadinessReport, *, is_own
     if target == "host":
         return "nanny-ops never upgrades a node or another host, since it has no snapshot."
     if is_own:
-        return "The control plane runs in this guest, and would lose the order in a rollback. Upgrade it by hand."
+        return (
+            "The control plane runs in this guest, so a rollback would discard the record of the task. Upgrade the "
+            "guest by hand."
+        )
     if known.release and (known.distribution, known.release) != (DISTRIBUTION, OLD):
         return f"nanny-ops upgrades only Debian {OLD}, and the guest was last seen with {known.label(known.release)}."
     if agent is None:
@@ -86,11 +89,11 @@ def place(tx: Tx, person: Person, request: ReleaseUpgradeRequest, key: str, now:
 def _spare_storages(served: storage_server.Served, request: ReleaseUpgradeRequest) -> None:
     """Raise Conflict if the reboot of an upgrade, or the rollback that it promises, would harm other guests."""
     if why := served.why_it_must_run:
-        raise Conflict(f"An upgrade reboots the guest. {why} Shut those down first.")
+        raise Conflict(f"An upgrade reboots the guest. {why} Shut down those guests first.")
     if served.storages and request.rollback != "never":
         raise Conflict(
             f"The guest serves {named_storages(served.storages)}, so a failed upgrade cannot be rolled back "
-            "automatically. To accept that, order it with '--rollback never'."
+            "automatically. To accept that, start the upgrade with '--rollback never'."
         )
 
 

@@ -42,7 +42,7 @@ from nanny_ops.protocol.rollout import (
 
 router = Router(prefix="/api/rollouts", tags=["rollouts"])
 EXAMPLES: dict[str, Any] = {
-    "all guests, carefully": {"value": {"careful": True, "all": True}},
+    "all guests, with the default safeguards": {"value": {"careful": True, "all": True}},
     "own rings, after an approval": {
         "value": {
             "careful": True,
@@ -162,7 +162,7 @@ async def list_rollout_targets(
     state: TargetState | None = None,
     ring: RingIndex = None,
 ) -> Listed[RolloutTarget]:
-    """List the targets of a rollout in order, each with its state and its orders."""
+    """List the targets of a rollout in order, each with its state and its tasks."""
     return paging.of(
         *await control.database.read(
             lambda tx: rollout_view.targets(tx, person, rollout_id, paging.limit, paging.offset, state or "", ring)
@@ -181,7 +181,7 @@ async def approve_rollout(rollout_id: str, body: PlanApprovalRequest, person: As
 
 @router.post("/{rollout_id}/pause", responses=REFUSED)
 async def pause_rollout(rollout_id: str, person: AsPerson, control: Control) -> Rollout:
-    """Start no further order until the rollout is resumed; running orders finish."""
+    """Start no further task until the rollout is resumed; running tasks finish."""
     return await act(control, person, rollout_id, "pause")
 
 
@@ -205,7 +205,7 @@ async def retry_rollout(rollout_id: str, person: AsPerson, control: Control) -> 
 
 @router.post("/{rollout_id}/abort", responses=REFUSED)
 async def abort_rollout(rollout_id: str, person: AsPerson, control: Control) -> Rollout:
-    """End a rollout permanently; running orders finish."""
+    """End a rollout permanently; running tasks finish."""
     return await act(control, person, rollout_id, "abort")
 
 

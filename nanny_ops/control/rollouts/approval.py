@@ -40,6 +40,8 @@ def _drop(run: Run) -> None:
     audit.note(run.tx, "rollout.approval_lapsed", run.order.id, run.now, progress.team_id, email=emails)
     progress.approvals = kept
     if progress.state in {*ACTIVE, "awaiting_approval"}:  # a paused or halted one asks when it is resumed
-        run.request_approval(f"The approval of {emails} has lapsed: it needs an enabled operator of the team.", kept)
+        run.request_approval(
+            f"The approval by {emails} is no longer valid: an approver must be an enabled operator of the team.", kept
+        )
         parent.postpone(run.tx, run.order.id, progress.team_id, run.now)
     run.save()

@@ -12,12 +12,15 @@ from nanny_ops.control.patching.estimate import Place
 from nanny_ops.protocol.rollout import PlannedTarget
 
 TAG, PRODUCTION = "canary", frozenset({"prod", "production"})
-TAGGED = f"The tag {TAG} chose it."
-SPARE = "It has updates, and is neither tagged prod nor under HA."
-NO_SPARE = f"All that have updates are tagged prod, under HA or hosts; to choose one yourself, tag it {TAG}."
+TAGGED = f"The guest has the tag {TAG}."
+SPARE = "The guest has updates, and is neither tagged prod nor managed by HA."
+NO_SPARE = (
+    "All targets with updates are tagged prod, managed by HA, or hosts; to choose the canary yourself, tag a guest "
+    f"{TAG}."
+)
 ONLY_SERVER = f"It serves {{}}, but no other target with updates fits; to choose one yourself, tag it {TAG}."
 NO_UPDATES = "No target is known to have updates; the canary is chosen again for each run."
-NO_FIT = "It has no known updates, but no target that has some is fit to go first."
+NO_FIT = "The target has no known updates, but no target with updates is suitable as the canary."
 
 
 def choose(

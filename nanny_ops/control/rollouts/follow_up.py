@@ -135,7 +135,7 @@ def _after_patch(run: Run, target: Target, patch: StoredOrder) -> None:
             transition.go_to(run, target, patched, "reboot")
             return
     elif run.request.reboot == "if-required" and _has_installed(run, patch) and report.reboot_required is None:
-        reason = "Not rebooted: the target does not report whether that is required."
+        reason = "Not rebooted: the target does not report whether a reboot is required."
     if report.end == StepEnd.OUT_OF_SIGHT:
         transition.go_to(run, target, patched, "probe")
     else:
@@ -185,13 +185,13 @@ def _try_again(run: Run, target: Target, order: StoredOrder, ended: Ending) -> N
     if step_end.follows(ended.end) is not Next.RETRY:
         retry.ask_for_reading(run, target)
     if retry.is_allowed(run, order) and _has_time(run, target, order):
-        transition.wait(run, target, f"It is tried again. {ended.reason}")
+        transition.wait(run, target, f"The patch is retried. {ended.reason}")
     elif ended.end is StepEnd.NOT_RUNNING and target.step == "patch":
-        transition.end(run, target, "skipped", ended.outcome, "It is stopped.")
+        transition.end(run, target, "skipped", ended.outcome, "The guest is stopped.")
     elif ended.end is StepEnd.NOT_RUNNING and target.step == "reboot":  # its patch may be what has stopped it
         transition.fail(run, target, Outcome.TARGET_STOPPED, ended.reason)
     else:
-        tried = f"It was given up after {counted(order.spec.attempt + 1, 'attempt')}. "
+        tried = f"Retries stopped after {counted(order.spec.attempt + 1, 'attempt')}. "
         # Programs read the outcome. That of a guest which has moved would say that its state is unknown.
         outcome = Outcome.BLOCKED if ended.end is StepEnd.MOVED or not ended.outcome else ended.outcome
         transition.give_up(run, target, outcome, tried + ended.reason)
@@ -218,13 +218,15 @@ def _check(run: Run, target: Target, order: StoredOrder, ended: Ending) -> None:
     if ended.end is StepEnd.ROLLED_BACK_UNCHECKED:
         # A patch that has rolled its guest back is both the evidence and the rollback.
         orders = replace(target.orders, failed_check=target.orders.failed_check or order.id, rollback=order.id)
-        transition.go_to(run, target, replace(target, orders=orders), "probe", "Rolled back; its services are checked.")
+        transition.go_to(
+            run, target, replace(target, orders=orders), "probe", "Rolled back; the health check is running."
+        )
     elif target.step == "probe":
         _try_again(run, target, order, ended)
     elif target.step == "reboot":
         transition.go_to(run, target, target, "probe")
     elif ended.end is StepEnd.INTERRUPTED and run.request.compares_services and retry.is_allowed(run, order):
-        transition.go_to(run, target, target, "probe", "Its patch was interrupted; its services are checked.")
+        transition.go_to(run, target, target, "probe", "The patch was interrupted; the health check is running.")
     elif order.outcome in GOOD:
         _after_patch(run, target, order)
     else:

@@ -50,7 +50,7 @@ FEW_PACKAGES = 20
 #: Characters of an earlier failure that a plan repeats.
 MAX_TROUBLE = 300
 #: Such a target is still no canary: it tests no held package, and a newer version may be out by its turn.
-CAUSE_HELD = "The cause of its last failure is held back."
+CAUSE_HELD = "The update that caused the last failure is held."
 
 
 class Planner:
@@ -172,16 +172,18 @@ class Planner:
         own = self._suspects.of(machine.place)
         if refusal := self._gate.refusal(machine):
             if condition.is_given_up(own):
-                return f"{refusal} It is left out."
+                return f"{refusal} The target is skipped."
             broken = "it" if condition.needs_repair_check(own) else "that member"
-            return f"{refusal} It is left out unless a check shows {broken} healthy."
+            return f"{refusal} The target is skipped unless a health check shows that {broken} is healthy."
         if doubt := self._gate.doubt(machine):
             return doubt
         if (own.search.blamed or own.search.pool) and not self._suspects.holds_proven_cause(machine.place):
             return _last_failure(own)
         if own.released:
             released = held_versions.describe(own.released)
-            return f"Its patch of {own.broken_at:%Y-%m-%d} failed, and the suspect is no longer held: {released}."
+            return (
+                f"The patch of {own.broken_at:%Y-%m-%d} failed, and the suspected update is no longer held: {released}."
+            )
         if known.has_source_fault:
             return known.trouble
         if known.trouble:
@@ -189,7 +191,7 @@ class Planner:
         if known.unreadable and any(probe.kind == "services" for probe in self._terms.policy.probes):
             return f"Its health check does not work. {known.unreadable}"
         if next_boot := known.body.get(NEXT_BOOT):
-            return f"It will not be rebooted. {next_boot}"
+            return f"The target will not be rebooted. {next_boot}"
         return "Its last patch failed." if own.has_failed else ""
 
     def _return(self, machine: Candidate) -> list[str]:

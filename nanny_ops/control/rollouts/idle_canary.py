@@ -66,7 +66,7 @@ def replace_one(run: Run, fleet: Availability) -> bool:
         return False
     successor, canary = min(pairs, key=lambda pair: _is_production(fleet, pair[0]))
     _promote(run, successor)
-    reason = f"It had nothing to install, so {successor.name} takes its place."
+    reason = f"The canary had nothing to install, so {successor.name} became the canary."
     transition.change(run, canary, replace(canary, reason=reason))
     return True
 

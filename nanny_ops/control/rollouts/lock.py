@@ -40,7 +40,7 @@ def find(run: Run, target: Target, machine: Candidate) -> Wait | None:
         if machine.guest and guest.vmid == machine.guest.vmid:
             return _wait_for(guest.lock)
         if not machine.guest and target.step == "reboot" and (guest.node, guest.lock) == (machine.node, BACKUP):
-            return Wait(BACKUP, f"Locked ({BACKUP}): its reboot waits for the backup of {guest.name}.")
+            return Wait(BACKUP, f"Locked ({BACKUP}): the reboot waits for the backup of {guest.name}.")
     last = order_store.find(run.tx, target.order_id) if target.order_id else None
     is_recent = last and is_waiting(target) and (last.finished_at or EPOCH) > run.now - RETRY
     return Wait(target.awaited_lock, target.reason) if is_recent and target.awaited_lock else None
@@ -50,7 +50,7 @@ def met_by(child: StoredOrder) -> Wait:
     """Return the lock that an order has met; one whose name its result does not tell counts as a backup's."""
     lock = order_end.lock_met(child.outcome or "", child.reason)
     if not lock and child.request.get("served_storages"):  # of a patch or a reboot
-        return Wait(BACKUP, f"It waits behind the other targets. {child.reason}")
+        return Wait(BACKUP, f"Postponed until after the other targets. {child.reason}")
     return _wait_for(lock or BACKUP)
 
 
@@ -72,4 +72,4 @@ def are_all_that_is_left(run: Run) -> bool:
 
 
 def _wait_for(lock: str) -> Wait:
-    return Wait(lock, f"Locked ({lock}): it waits behind the other targets.")
+    return Wait(lock, f"Locked ({lock}): postponed until after the other targets.")

@@ -110,7 +110,7 @@ def check(tx: Tx, team_id: str, terms: RolloutTerms) -> None:
     if not terms.all and selection.is_empty(terms.select):
         raise ValidationFailed("select: give at least one criterion, or all: true.", field="select")
     if terms.policy.expires_at:
-        raise ValidationFailed("policy.expires_at: leave it out; the window limits the orders.", field="policy")
+        raise ValidationFailed("policy.expires_at: leave it out; the window limits the tasks.", field="policy")
     if terms.policy.mode == "dry-run" and terms.reboot != "never":
         raise ValidationFailed("reboot: a dry run reboots nothing; use never, or the mode apply.", field="reboot")
     for name in ("if_gone", "if_untested"):
@@ -186,7 +186,7 @@ def _no_target(request: RolloutRequest, skipped: Sequence[Skipped], warnings: Se
     if skipped:
         first = (hindered or skipped)[0]
         details["left_out"] = {"name": first.name, "why": first.why, "reason": first.reason}
-        cause = f"{first.name} is left out: {first.reason}"
+        cause = f"{first.name} is skipped: {first.reason}"
     reason = " ".join([*warnings, cause])
     if request.policy.cves:
         return ValidationFailed(f"select: {cve.nobody(request.policy)} {reason if skipped else ''}".strip(), **details)

@@ -104,7 +104,7 @@ def failure_reason(ring: RingProgress, counts: Counter[str], *, is_last: bool) -
         return f"{failed} in ring {ring.name}, whose error budget is {ring.error_budget}.{more}"
     proved_nothing = not (counts["succeeded"] or counts["pending"] or counts["running"])
     if proved_nothing and not is_last and counts.total() > ring.accepted_failed + ring.accepted_missed:
-        return f"No target of ring {ring.name} has succeeded."
+        return f"No target in ring {ring.name} was patched successfully."
     return ""
 
 

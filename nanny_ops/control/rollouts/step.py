@@ -57,7 +57,7 @@ def advance(run: Run) -> datetime | None:
         rollout_target.withdraw_if_moved(run, fleet, target, child)
     is_rechecking = recheck.collect(run)
     if progress.state in ACTIVE and len(progress.approvals) < run.request.approvers:
-        run.request_approval("An approval has lapsed while the rollout was stopped.", progress.approvals)
+        run.request_approval("An approval became invalid while the rollout was stopped.", progress.approvals)
     next_at: datetime | None = run.now
     while next_at == run.now and progress.state in ACTIVE:
         next_at = _advance_ring(run)
@@ -78,12 +78,12 @@ def admit(run: Run, child: StoredOrder) -> str:
     if child.spec.is_urgent and _sees_to_urgent(run):
         return ""
     if run.progress.state not in ACTIVE:
-        return f"Its rollout is {run.progress.state.replace('_', ' ')}."
+        return f"The rollout is {run.progress.state.replace('_', ' ')}."
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
     if current is None or run.now + timedelta(seconds=child.spec.estimate_seconds) > current.end:
-        return "It is not expected to end inside the window."
+        return "The patch is not expected to finish within the window."
     if rollout_store.has_unseen_failure(run.tx, run.progress, by_verdict=run.request.halt_on == "verdict"):
-        return "Its rollout has not evaluated a failure yet."
+        return "The rollout is still evaluating a failure."
     if child.kind == "rollback":  # its guest is down already
         return ""
     if child.spec.mode == "dry-run":
@@ -135,8 +135,10 @@ def _end_due_targets(run: Run) -> None:
         _withdraw(run)
     rollout_target.end_due_tries(run)
     if run.ring.skipped:
-        rollout_target.give_up_broken(run, "Its ring was skipped.")
-        rollout_verdict.skip_pending(run.tx, run.request, run.order.id, run.progress.ring, "Its ring was skipped.")
+        rollout_target.give_up_broken(run, "The target's ring was skipped.")
+        rollout_verdict.skip_pending(
+            run.tx, run.request, run.order.id, run.progress.ring, "The target's ring was skipped."
+        )
 
 
 def _ready(run: Run, fleet: Availability) -> list[Target]:
@@ -218,7 +220,7 @@ def _untested_reason(run: Run, failed: int) -> str:
     if failed <= run.ring.accepted_failed or run.ring.skipped:
         return ""
     outcomes = {target.outcome for target in rollout_store.in_state(run.tx, run.progress, "failed")}
-    return "A target needs a version that no canary got." if Outcome.UNTESTED in outcomes else ""
+    return "A target needs a package version that was not tested on a canary." if Outcome.UNTESTED in outcomes else ""
 
 
 def _postpone_locked(run: Run, ready: Sequence[Target]) -> bool:
@@ -305,7 +307,7 @@ def _begin(run: Run) -> None:
         run.enter("running", "The window is open.", "continued")
     if not run.ring.started:
         run.ring.started = True
-        run.enter("running", "It has started." if run.request.by_hand else f"Ring {run.ring.name} has started.")
+        run.enter("running", "The rollout started." if run.request.by_hand else f"Ring {run.ring.name} started.")
         run.emit("ring_started")
 
 
@@ -313,7 +315,7 @@ def _miss_if_too_long(run: Run, target: Target, current: Span, following: Span |
     """Mark a target as missed if it fits neither this window nor the next; it would block its ring."""
     needs = next_order.needs(run, target)
     if following is not None and all(needs >= span.end - span.start for span in (current, following)):
-        reason = f"It is expected to take {needs}, which does not fit the window; make the window longer."
+        reason = f"The patch is expected to take {needs}, which does not fit into the window; extend the window."
         transition.give_up(run, target, Outcome.BLOCKED, reason)
 
 
@@ -327,10 +329,10 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
         # Never the current time, which would mean that this step has more to do.
         return min(max(following.start, run.now + timedelta(milliseconds=1)), run.now + longest)
     if window.is_paused(run.tx, run.progress, run.now):
-        run.enter("waiting", "Its schedule is paused.", "waiting")
+        run.enter("waiting", "The schedule is paused.", "waiting")
     elif run.request.careful:
         if not busy:
-            run.enter("aborting", "No further target is expected to end in time.", code="ending")
+            run.enter("aborting", "No remaining target is expected to finish in time.", code="ending")
     elif run.progress.until is None:
         reported = run.progress.reason_code == "no_window"
         reason = "No further window is planned; change the window or the schedule, or abort."
@@ -339,7 +341,9 @@ def _wait_for_window(run: Run, following: Span | None, *, busy: bool) -> datetim
             run.emit("blocked")
     elif not busy and not _has_urgent(run):
         run.progress.until = None
-        reason = "No further target is expected to end in time; resume to continue without a limit."
+        reason = (
+            "No remaining target is expected to finish in time; resume the rollout to continue without a time limit."
+        )
         run.enter("paused", reason, "paused")
     return run.now + AGAIN_FOR_WINDOW
 

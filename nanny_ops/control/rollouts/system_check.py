@@ -29,10 +29,13 @@ def failure(run: Run, target: Target, machine: Candidate) -> str:
     """Return why the dry run has not found the system or the updates; empty if it has, or is still to come."""
     guess = _guess(run, target)
     if guess is not None and not _system(run, machine):
-        return f"Its operating system could not be read. {guess.reason} See that it runs a guest agent, or exclude it."
+        return (
+            f"The operating system could not be detected. {guess.reason} Make sure that the QEMU guest agent is "
+            "running in the VM, or exclude the VM."
+        )
     check = _check_without_updates(run, target, machine)
     if check is not None and check.outcome not in GOOD:
-        return f"Its updates could not be read. {check.reason}"
+        return f"The update check failed. {check.reason}"
     return ""
 
 
@@ -44,7 +47,11 @@ def mismatch(run: Run, target: Target, machine: Candidate) -> str:
     request = run.request
     check = _check_without_updates(run, target, machine)
     if check is not None and check.outcome in GOOD:
-        return "It has no security updates." if request.select.updates == "security" else "It has no updates."
+        return (
+            "The guest has no security updates."
+            if request.select.updates == "security"
+            else "The guest has no updates."
+        )
     if (
         not _may_start_vm(run, target)
         or not (request.select.os or request.exclude.os)
@@ -54,7 +61,7 @@ def mismatch(run: Run, target: Target, machine: Candidate) -> str:
     system = _system(run, machine)
     if not system or selection.fits_by_os(replace(machine, system=system), request.select, request.exclude):
         return ""
-    return f"It runs {system}, which the selection leaves out."
+    return f"The guest runs {system}, which the selection does not include."
 
 
 def _lacks_wanted_updates(run: Run, target: Target, machine: Candidate) -> bool:

@@ -41,7 +41,7 @@ from nanny_ops.protocol.logic.step_end import StepEnd
 from nanny_ops.protocol.operation import OPEN, Outcome, Status
 
 #: The reason of an order that its rollout has withdrawn before it started.
-WITHDRAWN = "Withdrawn by its rollout before it began."
+WITHDRAWN = "The rollout withdrew the task before it started."
 #: A guest that is still stopped this long after it was first seen so is not just being restarted.
 RESTART = timedelta(minutes=2)
 #: For how long after its patch a storage server is rebooted; its ring must not wait for the end of a long backup.
@@ -208,7 +208,7 @@ def _is_back(run: Run, fleet: Availability, target: Target, machine: Candidate) 
     if down == "stopped" and run.request.policy.start_stopped and not target.orders.reboot:
         transition.end(run, target, "succeeded", target.outcome, "")  # it ran only for its patch
     elif down:
-        _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, f"It is {down} after its patch."))
+        _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, f"The guest is {down} after its patch."))
     elif heard_at is not None and heard_at < verification.ended_at(run, target.orders.reboot):
         _wait(run, target, Obstacle(Answer.WAIT_BRIEFLY, "The node has not reported its guests since the reboot."))
     elif booted == "unknown":
@@ -257,7 +257,7 @@ def _backup_reason(run: Run, target: Target) -> str:
     """Return why the reboot of a guest might cut off a backup to a storage that it serves; empty if it would not."""
     report = verification.report_of(run, target.orders.patch)
     if report.served_storages and verification.ended_at(run, target.orders.patch) < run.now - NO_BACKUP_FOR:
-        return "Its reboot had to wait, and a backup to a storage that it serves may have begun since."
+        return "The reboot was delayed, and a backup to a storage that the guest serves may have started since."
     return report.incoming_backup
 
 
@@ -270,10 +270,10 @@ def _wait_or_skip(run: Run, target: Target, machine: Candidate) -> None:
         run.tx, target.scope, machine.guest.vmid, restarted_by
     )
     if is_confirmed or run.now >= since + min(fresh_reading.POLLED_WITHIN, patience):
-        transition.end(run, target, "skipped", None, "It is stopped.")
+        transition.end(run, target, "skipped", None, "The guest is stopped.")
     else:
         retry.ask_for_reading(run, target)
-        transition.wait(run, target, "It was not running at the last reading of Proxmox VE.", since)
+        transition.wait(run, target, "The guest was not running when Proxmox VE was last queried.", since)
 
 
 def _wait(run: Run, target: Target, obstacle: Obstacle) -> None:

@@ -60,7 +60,7 @@ def cause_of_rollback(run: Run, target: Target) -> str:
     if found is None:
         return ""
     if found.kind == "reboot":
-        return f"It did not come back from its reboot: {found.reason}"
+        return f"The target did not come back from its reboot: {found.reason}"
     report = verification.report_of(run, found.id)
     when = "the reboot" if target.orders.reboot else "the patch"
     return f"Not healthy after {when}: {_complaint(run, target, report) or found.reason}".strip()
@@ -162,4 +162,4 @@ def _complaint(run: Run, target: Target, check: PatchReport) -> str:
             return check.watch.reason
         excused.add(health.SERVICES)
     failing = health.newly_failing(check.probes, excused)
-    return f"The probe {failing[0].name} fails. {failing[0].reason}".strip() if failing else ""
+    return f"The probe {failing[0].name} failed. {failing[0].reason}".strip() if failing else ""

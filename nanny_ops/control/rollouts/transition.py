@@ -23,7 +23,7 @@ from nanny_ops.control.rollouts.tries import bounds, clones, course, progress
 from nanny_ops.protocol.operation import Outcome
 from nanny_ops.protocol.rollout import TargetState, TargetStep
 
-GONE = "It is gone, or no longer in the team."
+GONE = "The target no longer exists, or is no longer in the team."
 _OPEN = frozenset({"pending", "running"})
 
 
@@ -72,7 +72,7 @@ def await_lock(run: Run, target: Target, found: lock.Wait) -> None:
     """Let a target wait for a lock of Proxmox VE, or give it up if the lock has lasted too long."""
     since = target.waiting_since or run.now
     if lock.is_overdue(run, found.lock, since):
-        advice = "If no task runs, remove the lock with 'pct unlock' or 'qm unlock'."
+        advice = "If no Proxmox VE task is running, remove the lock with 'pct unlock' or 'qm unlock'."
         give_up(run, target, Outcome.BLOCKED, f"Locked ({found.lock}) for too long. {advice}")
     else:
         waiting = replace(target, state="pending", reason=found.reason, waiting_since=since, awaited_lock=found.lock)
@@ -86,11 +86,14 @@ def give_up(run: Run, target: Target, outcome: str, reason: str) -> None:
     elif target.step == "reboot":
         end(run, target, "missed", outcome, f"Patched, but not rebooted. {reason}")
     elif target.orders.rollback:
-        unseen = f"Rolled back to {verification.snapshot_of(run, target)}, but the guest was not seen healthy."
+        unseen = (
+            f"Rolled back to {verification.snapshot_of(run, target)}, but no health check confirmed that the guest is "
+            "healthy."
+        )
         fail(run, target, Outcome.ROLLBACK_FAILED, f"{unseen} {reason} {target_end.cause_of_rollback(run, target)}")
     elif target.orders.failed_check:
         cause = target_end.cause_of_rollback(run, target)
-        fail(run, target, Outcome.UNHEALTHY, f"{cause} It could not be rolled back. {reason}")
+        fail(run, target, Outcome.UNHEALTHY, f"{cause} The guest could not be rolled back. {reason}")
     else:
         fail(run, target, Outcome.UNHEALTHY, reason)
 
@@ -121,7 +124,7 @@ def end_tries_by_recheck(run: Run, target: Target, recheck_id: str) -> None:
 def _after_obstacle(run: Run, target: Target, reason: str) -> None:
     """Go on after a try that could not begin: on the guest if it was one on a clone, and else not in this run."""
     if progress.is_on_clone(run, target) and target.state == "pending" and run.request.tries_on_guest:
-        clones.end(run, target, reason or "An order did not begin.")
+        clones.end(run, target, reason or "A task did not start.")
         end_tries_if_due(run, target)
     else:
         _end_tries(run, target, "obstacle", reason)

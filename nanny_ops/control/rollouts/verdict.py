@@ -50,7 +50,10 @@ def save(tx: Tx, terms: RolloutTerms, target: Target, accepted: Collection[str] 
         target.state, target.reason = "missed", "Patched, but not rebooted, since a service would not start again."
         verdict = _judge(tx, terms, target)
     elif (target.state, target.step) == ("pending", "reboot") and stops and target_key.parse(target.target).is_host:
-        target.state, target.reason = "missed", "Patched, but not rebooted, since it is unwell and has no snapshot."
+        target.state, target.reason = (
+            "missed",
+            "Patched, but not rebooted, since the target is unhealthy and has no snapshot.",
+        )
         verdict = _judge(tx, terms, target)
     elif target.state == "succeeded" and target.has_incomplete_patch and target.outcome not in GOOD:
         target.state, target.step, target.reason = "failed", "patch", target.reason or verdict.summary()

@@ -16,7 +16,7 @@ from nanny_ops.protocol.rollout import PlannedTarget, RolloutTerms
 #: What follows by each rule.
 IF_UNTESTED = {
     "install": "The first target that needs such an update installs it, and the others get that version.",
-    "skip": "Such updates are left.",
+    "skip": "Such updates are skipped.",
     "halt": "The rollout halts there.",
 }
 
@@ -77,6 +77,6 @@ def _warnings(
         if missing := [name for name in untested if bare_name(name) not in own.versions]:
             yield f"No canary has {join_names(missing)}."
         if other := [name for name in untested if bare_name(name) in own.versions]:
-            yield f"By the last checks, no canary gets the same version of {join_names(other)}."
+            yield f"According to the last update checks, no canary gets the same version of {join_names(other)}."
         if untested:
             yield IF_UNTESTED[terms.if_untested]

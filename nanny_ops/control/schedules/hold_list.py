@@ -107,7 +107,9 @@ def _suspect_on(tx: Tx, person: Person, key: str, target_id: str) -> HeldSuspect
         for place, target in suspect.targets.items():
             if _key(target) == target_id:
                 return replace(suspect, targets={place: target})
-    raise NotFound("No such suspect is held for this target; 'nanny-ops hold list' shows all.", field="target_id")
+    raise NotFound(
+        "No such suspected update is held for this target; 'nanny-ops hold list' shows all holds.", field="target_id"
+    )
 
 
 def _release(tx: Tx, suspect: HeldSuspect, now: datetime, target_id: str, *, with_siblings: bool) -> PackageException:
@@ -156,7 +158,7 @@ def sentences(tx: Tx, teams: Collection[str], now: datetime) -> dict[str, str]:
             waiting = [row.name for row in pending.get(target.place, ())]
             felt = [one for one in held if one.version or any(first_match(name, [one.package]) for name in waiting)]
             if felt:
-                found[key] = f"Held back: {join_names([f'{one.label} by {one.held_by}' for one in felt])}."
+                found[key] = f"Held: {join_names([f'{one.label} by {one.held_by}' for one in felt])}."
     for pins in unheld_pins.of_teams(tx, teams):
         key = _key(pins.target)
         found[key] = f"{found.get(key, '')} {unheld_pins.describe([pins])}".strip()

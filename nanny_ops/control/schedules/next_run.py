@@ -34,7 +34,7 @@ class PlannedRun(NamedTuple):
             return f"{self.schedule}, but skipped until an earlier failure is repaired"
         if self.is_blocked:
             return f"{self.schedule}, if you resume or abort its last run"
-        return f"{self.schedule}, which leaves some packages out" if self.is_partial else self.schedule
+        return f"{self.schedule}, which skips some packages" if self.is_partial else self.schedule
 
 
 def by_target(tx: Tx, team_id: str, now: datetime) -> Mapping[str, Sequence[PlannedRun]]:

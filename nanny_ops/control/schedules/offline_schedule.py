@@ -77,7 +77,7 @@ def adopt(tx: Tx, agent: HostAgent, order_id: str, start: OfflineStart, now: dat
     definition.lock(tx, agent.team_id)
     held = next(iter(offline_schedule_store.filter_by(tx, id=order_id, agent_id=agent.id)), None)
     if held is None:
-        raise NotFound(f"No order {order_id[:64]!r} was signed for this agent.")
+        raise NotFound(f"No task {order_id[:64]!r} was signed for this agent.")
     started_at = min(now, max(held.occurrence, parse_stamp(start.started_at)))
     if (schedule := schedule_store.get(tx, held.schedule_id)) is not None:
         schedule = schedule_run.advance_if_due(tx, schedule, now)

@@ -50,7 +50,7 @@ def _outdated(shown: wire.Schedule) -> list[str]:
         return []
     command = shlex.join(["nanny-ops", "schedule", "change", shown.name, "--careful"])
     lacks = plan_words.join(careful.WORDS[name] for name in missing)
-    return [f"Of today's careful defaults it lacks {lacks}. To add them, run: {command}"]
+    return [f"The schedule lacks these default safeguards: {lacks}. To add them, run: {command}"]
 
 
 def _when(shown: wire.Schedule, further: str = "") -> list[str]:

@@ -18,10 +18,13 @@ from nanny_ops.protocol.text.clock import TICK, stamp
 SCHEDULES = definition.Definitions("schedule", schedule_store.find, reserved=("calendar", "calendar.ics"))
 #: Maximum occurrences recorded after an outage.
 MAX_MISSED = 100
-MISSED = "No control plane ran while the window was open, the clock jumped over it, or a restore has lost the run."
+MISSED = (
+    "The control plane was not running during the window, the clock jumped past the window, or a database restore "
+    "lost the run."
+)
 #: A time that has passed by less than this when it is set means now.
 JUST_NOW = timedelta(minutes=5)
-PASSED = "Its time had already passed when it was set; run the schedule to start now."
+PASSED = "The start time had already passed when it was set; run the schedule to start now."
 
 
 def advance_due(tx: Tx, now: datetime) -> None:
@@ -114,8 +117,8 @@ def close_run(tx: Tx, schedule: Schedule, run: Run, now: datetime, reason: str =
     run = schedule_run_store.change(
         tx, run, is_open=False, state=state, end_at=end, reason=f"{run.reason} {reason}".strip()
     )
-    if running := offline_order.stop(tx, run, "The window has closed.", now):
-        sentence = f"Orders that still run and are left to finish: {running}."
+    if running := offline_order.stop(tx, run, "The window closed.", now):
+        sentence = f"Tasks that are still running and are allowed to finish: {running}."
         _emit(tx, schedule, replace(run, reason=sentence), "overrun", now)
     _emit(tx, schedule, run, "closed", now)
 
@@ -125,7 +128,9 @@ def _follow_window(tx: Tx, schedule: Schedule, current: Span | None, now: dateti
         return
     end = schedule_span.end_of(schedule, run, current, now)
     if end <= now:
-        close_run(tx, schedule, run, now, "A change of the window closed it." if now < run.end_at else "")
+        close_run(
+            tx, schedule, run, now, "The window closed because its definition was changed." if now < run.end_at else ""
+        )
     elif end != run.end_at:
         schedule_run_store.change(tx, run, end_at=end)
         if end < run.end_at:

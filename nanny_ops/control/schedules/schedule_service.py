@@ -168,7 +168,7 @@ def run_now(tx: Tx, person: Person, key: str, request: ScheduleRunRequest, now: 
     if schedule.paused_until is not None:
         raise Conflict(f"The schedule '{schedule.name}' is paused; resume it first.")
     if (run := schedule_run_store.get_open(tx, schedule.id)) is not None and work.is_running(tx, schedule, run):
-        raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its orders'} to end.")
+        raise Conflict(f"The schedule '{schedule.name}' is running; wait for {run.order_id or 'its tasks'} to end.")
     blackout = occurrence.load(tx, schedule.window_id).find_blackout(span.start, span.end)
     if blackout is not None and not request.force:
         raise Conflict(f"{blackout.reason} Force the run (--force) to start it anyway.")

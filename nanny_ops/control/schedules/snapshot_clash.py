@@ -29,8 +29,8 @@ from nanny_ops.protocol.schedule import Schedule, ScheduleRequest
 #: Coming maintenance windows that are compared; a day of the month meets most weekdays within a year.
 WINDOWS = 12
 REMOVES = (
-    "Where the snapshot of a patch keeps a working guest from moving, that snapshot is removed early. "
-    "A guest that is broken or in doubt keeps its snapshot."
+    "If the snapshot of a patch prevents the migration of a healthy guest, that snapshot is removed early. A guest "
+    "that is broken or recently failed keeps its snapshot."
 )
 
 
@@ -51,14 +51,14 @@ class _Clash:
     @property
     def snapshots(self) -> str:
         names = join_names([guest.name or guest.target for guest in self.guests])
-        return f"snapshots that the schedule {self.for_guests} makes of {names}"
+        return f"snapshots that the schedule {self.for_guests} takes of {names}"
 
 
 def removals(tx: Tx, shown: Schedule, now: datetime) -> list[str]:
     """Return the lines of a schedule's preview about snapshots that a maintenance removes."""
     lines = [
-        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early, where they keep a working guest "
-        "from moving. No rollback to them is possible afterwards."
+        f"The schedule {clash.for_nodes} removes the {clash.snapshots} early if they prevent the migration of a "
+        "healthy guest. A rollback to those snapshots is then no longer possible."
         for clash in _clashes(tx, shown, now)
         if not _remedy(tx, clash)
     ]

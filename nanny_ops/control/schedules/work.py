@@ -92,7 +92,7 @@ def start(tx: Tx, schedule: Schedule, run: Run, now: datetime) -> Started:
         return Started("open", _start_rollout(tx, schedule, now, held, _number(run)).id, note)
     except NannyError as error:  # raised before anything is written
         if _are_all_left_alone(tx, schedule, now):
-            return Started("open", "", "All its guests are left alone.")
+            return Started("open", "", "All guests of the schedule are excluded or unsupported.")
         return Started("open" if held else "failed", "", f"{note} {error.message}{_way_out(tx, schedule, now)}".strip())
 
 
@@ -136,7 +136,7 @@ def withdraw_unstarted(tx: Tx, schedule: Schedule, now: datetime) -> None:
         and (order.kind, order.status) == ("rollout", Status.PENDING)
         and not schedule_run_store.get_open(tx, schedule.id)
     ):
-        rollout_kind.abort(RolloutRun.load(tx, order, now), "Its schedule was changed.")
+        rollout_kind.abort(RolloutRun.load(tx, order, now), "The schedule was changed.")
 
 
 def abort(tx: Tx, schedule: Schedule, now: datetime) -> None:
@@ -216,7 +216,7 @@ def _end_failed(tx: Tx, schedule: Schedule, now: datetime) -> None:
     for target in rollout_store.in_state(tx, run.progress, "failed"):  # an earlier release has recorded nothing
         if not failure_history.at(tx, target.place).order_id:
             failure_recording.record(tx, run.request, target, rollout_verdict.of(target))
-    rollout_kind.abort(run, f"{run.order.reason} The next run of its schedule has taken over.")
+    rollout_kind.abort(run, f"{run.order.reason} The next run of the schedule took over.")
 
 
 def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) -> bool:
@@ -228,9 +228,9 @@ def _gives_way(tx: Tx, schedule: Schedule, earlier: StoredOrder, now: datetime) 
         return False
     run = RolloutRun.load(tx, earlier, now)
     if run.is_last_ring and lock.are_all_that_is_left(run):
-        reason = "The next run of its schedule takes the guests that were locked."
+        reason = "The next run of the schedule patches the guests that were locked."
     elif schedule.definition.widens and _leaves_rest_to_next(run):
-        reason = "The next run of its schedule begins with the targets that did not fit into the window."
+        reason = "The next run of the schedule begins with the targets that did not fit into the window."
     else:
         return False
     return rollout_kind.abort(run, reason).status not in OPEN

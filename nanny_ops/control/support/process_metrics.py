@@ -26,22 +26,24 @@ class ProcessMetrics:
             registry=self.registry,
         )
         self._register_load()
-        self.operations = Counter("nanny_operations", "Orders ended.", ["kind", "outcome"], registry=self.registry)
-        self.verdicts = Counter("nanny_patch_verdicts", "Patches ended, by verdict.", ["level"], registry=self.registry)
+        self.operations = Counter("nanny_operations", "Tasks ended.", ["kind", "outcome"], registry=self.registry)
+        self.verdicts = Counter(
+            "nanny_patch_verdicts", "Patches ended, by health result.", ["level"], registry=self.registry
+        )
         self.silences = Counter(
             "nanny_leases_lapsed",
-            "Agents that stopped reporting while they ran an order.",
+            "Agents that stopped reporting while they ran a task.",
             ["kind"],
             registry=self.registry,
         )
         self.deferrals = Counter(
             "nanny_orders_deferred",
-            "Requests to start an order that were deferred, by the limit that was reached.",
+            "Requests to start a task that were deferred, by the limit that was reached.",
             ["bound"],
             registry=self.registry,
         )
         self.duplicates = Gauge(
-            "nanny_agents_duplicate", "Agents that get no orders until a user decides.", registry=self.registry
+            "nanny_agents_duplicate", "Agents that get no tasks until a user decides.", registry=self.registry
         )
         self.resting = Gauge(
             "nanny_nodes_resting", "Nodes that are paused after repeated failures.", registry=self.registry

@@ -28,7 +28,7 @@ from nanny_ops.protocol.team import (
 
 router = Router(prefix="/api", tags=["teams"])
 EXAMPLES: dict[str, Any] = {"a team": {"value": {"name": "lab"}}}
-ROLES: dict[str, Any] = {"may order patches": {"value": {"role": "operator"}}}
+ROLES: dict[str, Any] = {"may start patches": {"value": {"role": "operator"}}}
 MOVES: dict[str, Any] = {
     "one agent": {"value": {"team_id": "lab"}},
     "all of its cluster": {"value": {"team_id": "lab", "cluster": True}},
@@ -54,7 +54,7 @@ CHANGED: dict[int | str, dict[str, Any]] = {
 MOVED: dict[int | str, dict[str, Any]] = {
     403: {"description": "Needs the role admin in both teams"},
     404: {"description": "No such agent or team"},
-    409: {"description": "The agent is in a cluster with others, or has open orders"},
+    409: {"description": "The agent is in a cluster with others, or has open tasks"},
 }
 RENEWED: dict[int | str, dict[str, Any]] = {**MEMBERS, 409: {"description": "The key is a file given in the settings"}}
 KEYS: dict[int | str, dict[str, Any]] = {

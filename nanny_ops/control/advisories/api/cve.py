@@ -138,7 +138,7 @@ async def get_cve_target(
 async def create_cve_acceptance(
     body: Annotated[NewCveAcceptance, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control
 ) -> CveAcceptance:
-    """Accept the risk of a CVE for at most a year; orders still install its fix. Needs the role operator."""
+    """Accept the risk of a CVE for at most a year; tasks still install its fix. Needs the role operator."""
     added = await control.database.write(lambda tx: acceptance.add(tx, person, body, control.clock()))
     await control.matcher.run()
     return added

@@ -94,7 +94,7 @@ async def revoke_agent(agent_id: str, person: AsPerson, control: Control) -> wir
     responses={**UNKNOWN, 409: {"description": "It is revoked, or reports the node of another agent in a cluster"}},
 )
 async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
-    """Let a duplicate get orders again; it is flagged anew if its clone still runs. Needs the role operator."""
+    """Let a duplicate get tasks again; it is flagged anew if its clone still runs. Needs the role operator."""
     found = await control.database.write(
         lambda tx: _shown(tx, [agent_decision.confirm(tx, person, agent_id, control.clock())], control)
     )
@@ -103,7 +103,7 @@ async def confirm_agent(agent_id: str, person: AsPerson, control: Control) -> wi
 
 @router.post("/api/agents/{agent_id}/resume", responses=UNKNOWN)
 async def resume_agent(agent_id: str, person: AsPerson, control: Control) -> wire.Agent:
-    """Resume a node that was paused after repeated failures, so that its orders of batches continue. Needs operator."""
+    """Resume a node that was paused after repeated failures, so that its tasks of batches continue. Needs operator."""
     found = await control.database.write(
         lambda tx: _shown(tx, [breaker.resume(tx, person, agent_id, control.clock())], control)
     )

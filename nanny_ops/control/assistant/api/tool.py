@@ -95,7 +95,7 @@ async def list_tools(toolbox: Tools) -> list[ToolInfo]:
 async def run_tool(name: str, toolbox: Tools, arguments: Arguments = None) -> ToolResult:
     """Call a tool. Nothing is changed: a tool that is not read-only returns a preview of its actions.
 
-    ``investigate`` and ``run_diagnostics`` order read-only commands, and need a token with the scope investigate.
+    ``investigate`` and ``run_diagnostics`` run read-only commands, and need a token with the scope investigate.
     """
     return await toolbox.call(name, arguments or {})
 

@@ -61,9 +61,9 @@ class Orders(PeriodFilter):
     days: float = Field(default=90, gt=0, le=3650, description="Days to look back")
     order: Literal["patch", "reboot"] = "patch"
     failed: bool = False
-    unfinished: bool = Field(default=False, description="Only orders that wait or run")
+    unfinished: bool = Field(default=False, description="Only tasks that wait or run")
     unprotected: bool = Field(default=False, description="Only patches that ran without a snapshot or backup")
-    invert: bool = Field(default=False, description="List the targets without a successful order instead")
+    invert: bool = Field(default=False, description="List the targets without a successful task instead")
 
 
 class Tasks(PeriodFilter):
@@ -99,7 +99,7 @@ def patch_history(view: FleetView, args: Orders) -> ToolResult:
         rows = [target.row(status=target.status) for target in subjects]
         summary = f"{len(subjects)} of {count(len(targets), 'target')} had no successful {noun}. {summary}"
     elif rows and args.order == "patch":
-        summary += " 'nanny-ops patch show ORDER' lists the packages, and the audit log has who ordered it."
+        summary += " 'nanny-ops patch show ORDER' lists the packages, and the audit log has who requested it."
     return ToolResult(summary=summary, rows=rows, subjects=[target.ref for target in subjects], sources=["/api/orders"])
 
 
@@ -213,7 +213,7 @@ def schedule_overview(view: FleetView, args: Arguments) -> ToolResult:
     ]
     summary = f"{count(schedule_count, 'schedule')} and {count(window_count, 'maintenance window')}."
     if doubtful := [item.name for item in schedules if item.warnings]:
-        summary += f" {join_first(doubtful)} may not work as ordered."
+        summary += f" {join_first(doubtful)} may not work as requested."
     if len(windows) == window_count and (starts := [(item.next.start, item.name) for item in windows if item.next]):
         summary += f" The next window to open is {min(starts)[1]}, at {min(starts)[0]}."
     states = [f"{row['name']} ({row['state'].replace('_', ' ')})" for row in rows if row["type"] == "rollout"]

@@ -56,7 +56,7 @@ def _analyze(text: str, order_id: str | None) -> ToolResult:
         group["severity"] = min(group["severity"], severity, key=list(_SEVERITIES).index)
         group |= {"count": group["count"] + 1, "last_seen": at}
     if not groups:
-        return insufficient("no log lines. Paste them below the question, name an order, or say 'investigate NAME'.")
+        return insufficient("no log lines. Paste them below the question, name a task, or say 'investigate NAME'.")
     rows = sorted(groups.values(), key=lambda row: (list(_SEVERITIES).index(row["severity"]), -row["count"]))
     lines = sum(row["count"] for row in rows)
     errors = sum(row["count"] for row in rows if row["severity"] in {"critical", "error"})

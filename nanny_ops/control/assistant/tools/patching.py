@@ -229,7 +229,7 @@ def _estimate(view: FleetView, proposal: _Proposal) -> ToolResult:
         summary = "Nothing can be patched." if proposal.left_out else "Nothing to patch: no such update is pending."
         result = ToolResult(summary=summary, sources=[UPKEEP])
     result = replace(result, subjects=[*result.subjects, *refs(proposal.unscanned)])
-    return extend(result, f"Left out: {join_first(proposal.left_out)}." if proposal.left_out else "")
+    return extend(result, f"Skipped: {join_first(proposal.left_out)}." if proposal.left_out else "")
 
 
 def _effort(view: FleetView, proposal: _Proposal) -> ToolResult:
@@ -337,7 +337,7 @@ def _start_scan(view: FleetView, action: Action, key: str) -> ActionOutcome:
     batch = batches.place(view.tx, batches.plan(view.tx, view.person, request, key, view.now), view.now).batch
     message = f"Started {count(batch.placed, 'dry run')} as {batch.id}; ask again when they have ended."
     if skipped := [f"{item['name']} ({item['reason'].rstrip('.')})" for item in batch.skipped]:
-        message += f" Left out: {join_first(skipped)}."
+        message += f" Skipped: {join_first(skipped)}."
     return ActionOutcome(
         step_id=action.step_id, status="done" if batch.placed else "failed", message=message, ids=[batch.id]
     )

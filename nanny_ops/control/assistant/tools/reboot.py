@@ -47,7 +47,7 @@ def _place(view: FleetView, action: Action, key: str) -> ActionOutcome:
         raise Conflict(f"{action.target} has changed since this plan was made; ask again for a new one.")
     request = RebootRequest(agent_id=target.agent.id, vmid=target.vmid or "", reason="Approved in a conversation.")
     placed, _ = order_service.place(view.tx, view.person, "reboot", request, key, view.now)
-    message = f"Ordered the reboot of {target.ref} as {placed.id}."
+    message = f"Requested the reboot of {target.ref} as {placed.id}."
     return ActionOutcome(step_id=action.step_id, status="done", message=message, ids=[placed.id])
 
 

@@ -180,9 +180,9 @@ def package_search(view: FleetView, args: PackageSearch) -> ToolResult:
         ]
     rows = [target.row(**_package_row(package)) for target, packages in found.items() for package in packages]
     unknown = [target for target in targets if target not in sets and not found[target]]
-    limits = f" Unknown for {listed(unknown)}: no check has listed the installed packages." if unknown else ""
+    limits = f" Unknown for {listed(unknown)}: no update check has listed the installed packages." if unknown else ""
     if not (rows or sets):
-        return insufficient(f"no check or patch has reported {join_first(args.packages)}.{limits}", INSTALLED)
+        return insufficient(f"no update check or patch has reported {join_first(args.packages)}.{limits}", INSTALLED)
     versions = Counter(f"{row['package']} {row['installed']}" for row in rows)
     named = [f"{version} on {count(number, 'target')}" for version, number in versions.most_common()]
     nowhere = f"No package named {join_first(args.packages)} is installed on {listed(sets)}."

@@ -25,7 +25,7 @@ async def list_hosts(
     limit: Annotated[int, Query(ge=1, le=MAX_LIMIT, description="Rows per page.")] = DEFAULT_LIMIT,
     offset: Annotated[int, Query(ge=0, le=2**31, description="Rows to skip.")] = 0,
 ) -> Response:
-    """List hosts with an agent and their guests, with all known data and the agent that runs their orders.
+    """List hosts with an agent and their guests, with all known data and the agent that runs their tasks.
 
     Revoked hosts and guests that are gone are omitted.
     """

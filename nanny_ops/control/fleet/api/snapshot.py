@@ -32,14 +32,16 @@ async def list_snapshots(
         str, Query(max_length=64, description="Only those that this agent made, or whose guests it reports.")
     ] = "",
     cluster: Annotated[str, Query(max_length=255, description="Only those in this cluster, by id or name.")] = "",
-    operation_id: Annotated[str, Query(max_length=64, description="Only those that this order made, by its id.")] = "",
+    operation_id: Annotated[
+        str, Query(max_length=64, description="Only snapshots that this task took, by its id.")
+    ] = "",
     kind: Annotated[SnapshotKind | None, Query(description="Only snapshots or only backups.")] = None,
     state: Annotated[SnapshotState | None, Query(description="Only those of this state.")] = None,
     older_than_hours: Annotated[int | None, Query(ge=0, le=87_600, description="Only those older than this.")] = None,
     past: Annotated[bool, Query(description="Include those that are removed or gone.")] = False,
     id_prefix: IdPrefix = "",
 ) -> Listed[SnapshotRow]:
-    """List existing snapshots and backups made by orders, or with the prefix of nanny-ops, newest first."""
+    """List existing snapshots and backups made by tasks, or with the prefix of nanny-ops, newest first."""
     now = control.clock()
     before = None if older_than_hours is None else now - timedelta(hours=older_than_hours)
     wanted = Filter(
@@ -61,11 +63,11 @@ async def list_snapshots(
 
 @router.get("/{snapshot_id}", responses=MISSING)
 async def get_snapshot(snapshot_id: str, person: AsPerson, control: Control) -> SnapshotRow:
-    """Show a snapshot or backup: the order that made it, whether it exists, and the age of this information."""
+    """Show a snapshot or backup: the task that made it, whether it exists, and the age of this information."""
     return await control.database.read(lambda tx: snapshot.show(tx, person, snapshot_id, control.clock()))
 
 
 @router.get("/{snapshot_id}/rollback", responses=MISSING)
 async def preview_rollback(snapshot_id: str, person: AsPerson, control: Control) -> RollbackPreview:
-    """Say what a rollback to a snapshot would lose, and what is in its way; ``POST /api/orders`` orders it."""
+    """Show what a rollback to a snapshot would discard, and what prevents it; ``POST /api/orders`` starts it."""
     return await agent_query.plan(control, lambda tx: rollback.preview(tx, person, snapshot_id, control.clock()))

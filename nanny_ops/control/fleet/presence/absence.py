@@ -41,7 +41,7 @@ class Absences:
         """Return why an agent is away that does not report."""
         name, node = agent.hostname, self.nodes.get(agent.id)
         revoke = f"'nanny-ops agent revoke {agent.id}'"
-        if_gone = f"If the machine is gone for good, run {revoke}."
+        if_gone = f"If the machine is permanently gone, run {revoke}."
         if self.is_replaced(agent):
             advice = f"A newer agent has taken over the node. Run {revoke}."
             return Absence("replaced", f"The former agent of {name} is still enrolled", advice)

@@ -68,12 +68,12 @@ def _without_orders(tx: Tx, agents: Sequence[Agent], settings: Settings, now: da
     paused = breaker.paused_nodes(tx, [agent.id for agent in agents], bounds_of(settings).rest, now)
     for agent in agents:
         if agent.id in duplicates:
-            title = f"The agent on {agent.hostname} is a duplicate and gets no orders"
+            title = f"The agent on {agent.hostname} is a duplicate and gets no tasks"
             yield _problem(
                 agent, "agent_duplicate", "bad", title, duplicate_service.explain(duplicates[agent.id]), None
             )
         if agent.id in paused:
-            title = f"Orders on {agent.hostname} are paused after failures"
+            title = f"Tasks on {agent.hostname} are paused after failures"
             yield _problem(agent, "agent_paused", "bad", title, paused[agent.id].reason, None)
 
 
@@ -140,8 +140,8 @@ def _filling_disks(tx: Tx, team_id: str, agents: Sequence[Agent]) -> Iterator[Pr
         free, total = int(reading.get("disk_free", 0)), int(reading.get("disk_total", 0))
         if tone := disk.tone_of(free, total):
             detail = (
-                f"{units.size(free)} of {units.size(total)} are free. On a full disk its agent cannot start a patch. "
-                "Make room; 'du -xh --max-depth=3 /var' there shows what takes it."
+                f"{units.size(free)} of {units.size(total)} are free. The agent cannot start a patch when the disk is "
+                "full. Free some space; 'du -xh --max-depth=3 /var' on the node shows what uses it."
             )
             yield _problem(agent, "agent_disk", tone, f"The disk of {agent.hostname} is nearly full", detail, SOON)
 

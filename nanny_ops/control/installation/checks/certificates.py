@@ -65,6 +65,6 @@ def _problem(code: str, noun: str, certificate: x509.Certificate, advice: str, n
         code=code,
         tone="bad" if end <= now else "warn",
         title=f"The control plane's {noun} {'expired' if end <= now else 'expires'} on {end:%Y-%m-%d}",
-        cause="From that day no agent connects.",
+        cause="From that day on, no agent can connect.",
         advice=advice,
     )

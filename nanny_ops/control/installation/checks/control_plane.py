@@ -71,15 +71,21 @@ def _missing_backup(directory: Path, installed_at: datetime, now: datetime) -> I
     else:
         if now - (last or installed_at) <= BACKUP_OVERDUE:
             return
-        state = f"The last one in {directory} is of {last:%Y-%m-%d}." if last else f"There is none in {directory}."
+        state = (
+            f"The last backup in {directory} is from {last:%Y-%m-%d}."
+            if last
+            else f"There is no backup in {directory}."
+        )
     yield Problem(
         code="backup_missing",
         tone="warn",
         title="The control plane's nightly backup is missing",
         cause=state,
-        advice="On its machine, 'journalctl -u nanny-ops-backup' has the cause, and "
-        "'systemctl start nanny-ops-backup.timer nanny-ops-backup.service' makes one now. "
-        f"If you back it up in another way, run 'systemctl disable --now {BACKUP_TIMER}'.",
+        advice=(
+            "On the control plane's machine, 'journalctl -u nanny-ops-backup' shows the cause, and 'systemctl "
+            "start nanny-ops-backup.timer nanny-ops-backup.service' creates a backup now. If you back up the "
+            f"control plane in another way, run 'systemctl disable --now {BACKUP_TIMER}'."
+        ),
         announce_after=AFTER_A_REBOOT,  # a machine that was off catches up
     )
 

@@ -31,18 +31,20 @@ def _of_schedule(tx: Tx, schedule: Schedule, now: datetime) -> Iterator[Problem]
     remove = f"If it is no longer needed, run 'nanny-ops schedule remove {name}'."
     if schedule.paused_until == INDEFINITELY:
         if now - (since := _paused_at(tx, schedule)) > LONG_PAUSE:
-            advice = f"It was paused on {since:%Y-%m-%d}. Run 'nanny-ops schedule resume {name}'. {remove}"
+            advice = f"The schedule was paused on {since:%Y-%m-%d}. Run 'nanny-ops schedule resume {name}'. {remove}"
             title = f"{title} is still paused"
             yield problem(code="schedule_paused", tone="warn", title=title, advice=advice)
         return
     if schedule_span.is_overdue(schedule, now):
-        advice = "Its run has not begun. On the control plane, 'journalctl -u nanny-ops -n 100' has the cause."
+        advice = (
+            "The schedule's run did not start. On the control plane, 'journalctl -u nanny-ops -n 100' shows the cause."
+        )
         yield problem(code="schedule_overdue", tone="bad", title=f"{title} is overdue", advice=advice)
     occurrences = occurrence.load(tx, schedule.window_id)
     window = printed_command.quote(occurrences.window.name)
     if unread := next((calendar for calendar in occurrences.calendars if calendar.error), None):
         option = "--blackout-calendar" if unread.position else "--calendar"
-        cause = f"It has no run after {unread.known_until:%Y-%m-%d}. The error is: {unread.error}"
+        cause = f"The schedule has no run after {unread.known_until:%Y-%m-%d}. The error is: {unread.error}"
         advice = f"If the calendar has moved, run 'nanny-ops window change {window} {option} URL'."
         title = f"{title} cannot read its calendar"
         if unread.known_until > now:  # the failure has an event of its own

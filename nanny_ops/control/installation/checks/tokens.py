@@ -28,13 +28,13 @@ def find(tx: Tx, team_id: str, now: datetime) -> Iterator[Problem]:
             title = f"A token that a program uses {end}"
             scopes = "".join(f" --scope {scope}" for scope in token.scopes)
             detail = (
-                f"'nanny-ops token list' names it. Make a new one with 'nanny-ops token add --name NAME{scopes}', "
-                f"give it to the program, and run 'nanny-ops token revoke {token.id}'."
+                "'nanny-ops token list' shows the token's name. Create a new token with 'nanny-ops token add --name "
+                f"NAME{scopes}', give it to the program, and run 'nanny-ops token revoke {token.id}'."
             )
         elif agent.status == "revoked" or has_expired:  # it is locked out, which is a problem of its own
             continue
         else:
             title = f"The token of the agent on {agent.hostname} {end}"
-            detail = f"The agent needs a new one. {renewal_of_static_token(agent.id)}"
+            detail = f"The agent needs a new token. {renewal_of_static_token(agent.id)}"
         path = "/console/tokens"
         yield Problem(code="token_expires", subject=token.id, tone="warn", title=title, advice=detail, path=path)

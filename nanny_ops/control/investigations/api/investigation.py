@@ -171,7 +171,7 @@ async def approve_investigation_action(
         bool, Query(description="Let a guest's patch restart services that use replaced files.")
     ] = False,
 ) -> ProposedAction:
-    """Approve a proposed action, which runs if a new check confirms it; needs the role that its order needs."""
+    """Approve a proposed action, which runs if a new check confirms it; needs the role that its task needs."""
     approvals = control.investigator.approvals
     return await agent_query.place(
         control, lambda tx: approvals.approve(tx, person, investigation_id, number, control.clock(), careful=careful)

@@ -71,7 +71,10 @@ def renew_team_key(context: Context, team: str) -> Found:
     key = team_key.get_public_key(context.tx, context.person, team, context.settings)
     if key is not None and key.source != team_key.SETTING:
         yield originals.TeamKey.read(context.tx, key.team_id)
-        text = f"The SSH key {key.fingerprint} is replaced: playbooks reach no machine until it has the new one."
+        text = (
+            f"The SSH key {key.fingerprint} is replaced: playbooks cannot reach a machine until the new key is "
+            "installed there."
+        )
         yield Loss(code="team_key", text=text, names=[key.fingerprint])
 
 

@@ -40,7 +40,7 @@ def release_hold(context: Context, key: str, target_id: str = "") -> Found:
         place = {"guest": hold.guest_id, "host": hold.agent_id, "tag": hold.tag}
         team = context.in_team(hold.team_id)
         undo = command(*team, "hold", "add", hold.package, reason=hold.reason, expires_at=hold.expires_at, **place)
-        text = f"The hold of {hold.label} for {hold.applies_to} ends ({hold.reason})."
+        text = f"The hold of {hold.label} for {hold.applies_to} is removed ({hold.reason})."
         yield Loss(code="hold", text=text, names=[hold.label], asks=False, undo=undo)
 
 

@@ -17,7 +17,7 @@ from nanny_ops.protocol.text.plural import counted
 
 #: What each rule sends.
 MESSAGES = {
-    "digest": "the morning report",
+    "digest": "the run report",
     "failures": "the alarms about failures",
     "changes": "the messages about recoveries",
     "all": "the other events",

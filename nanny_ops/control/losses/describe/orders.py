@@ -44,7 +44,7 @@ def remove_snapshots(context: Context) -> Found:
         text = f"This deletes {counted(len(names), 'snapshot')} of {guests}."
         if pruning.keep and pruning.older_than_hours:
             age, count = counted(pruning.older_than_hours, "hour"), counted(pruning.keep, "newer one")
-            text += f" A snapshot goes if it is older than {age}, and at any age if its guest has {count}."
+            text += f" A snapshot is removed if it is older than {age}, or at any age if its guest has {count}."
         yield Loss(code="snapshots", text=text, names=names, final=True)
     for order in orders:
         agent = order_service.get_agent(context.tx, context.person, order.agent_id)
@@ -132,7 +132,7 @@ def release_target(context: Context, key: str) -> Found:
     order = _order(context, key)
     if order.status not in OPEN and order.held_until is not None:
         name = name_of(context.tx, order)
-        text = f"{name} is no longer kept from other orders, although the script of this one may still run there."
+        text = f"{name} is unlocked for other tasks, although the script of this task may still be running there."
         yield Loss(code="lock", text=text, names=[name], final=True)
 
 
@@ -155,9 +155,9 @@ def cancel_batch(context: Context, key: str) -> Found:
     if orders := batch_store.open_orders(context.tx, batch.id, batches.MAX_TARGETS):
         names = sorted(order.spec.name or order.target for order in orders)
         running = sum(order.status == Status.RUNNING for order in orders)
-        text = f"The open orders for {named(names, 'target')} are cancelled."
+        text = f"The open tasks for {named(names, 'target')} are cancelled."
         if running:
-            text += f" {counted(running, 'order has', 'orders have')} started; what is installed so far stays."
+            text += f" {counted(running, 'task has', 'tasks have')} started; updates that are already installed stay."
         yield Loss(code="work", text=text, names=names, final=bool(running), asks=bool(running))
 
 
@@ -170,7 +170,7 @@ def cut_rollout(context: Context, key: str, action: str) -> Found:
     text = f"The rollout {rollout.name or rollout.id} ends"
     if action == "skip-ring":
         left = [target for target in left if target.ring == rollout.ring]
-        text = f"The present ring of the rollout {rollout.name or rollout.id} ends without its bake time"
+        text = f"The current ring of the rollout {rollout.name or rollout.id} ends without its bake time"
     if names := sorted(target.name for target in left):
         text += f", and leaves {named(names, 'target')} unpatched"
     yield Loss(code="work", text=f"{text}.", names=names, final=True)
@@ -229,4 +229,6 @@ def _unprotected(names: list[str]) -> Loss:
 
 
 def _rolled_back(name: str, snapshot: str) -> Loss:
-    return Loss(code="data", text=f"{name} loses all that it has written since {snapshot}.", names=[name], final=True)
+    return Loss(
+        code="data", text=f"All data that {name} has written since {snapshot} is discarded.", names=[name], final=True
+    )

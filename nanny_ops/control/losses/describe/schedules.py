@@ -27,7 +27,10 @@ def remove(context: Context, key: str) -> Found:
     old = schedule_view.to_response(tx, row, context.now)
     covered, excluded = schedule_changes.targets_of(tx, old, context.now)
     yield originals.Schedule.read(tx, row.id)
-    text = f"The schedule {row.name}, {schedule_words.time(old)}, is deleted; its reports and the held suspects stay."
+    text = (
+        f"The schedule {row.name}, {schedule_words.time(old)}, is deleted; its reports and the holds of suspected "
+        "updates are kept."
+    )
     yield Loss(code="schedule", text=text, names=[row.name])
     yield from _targets(covered)
     yield from _exclusions(excluded, list(old.policy.exclude), "is deleted with it")
@@ -93,19 +96,22 @@ def _start(window: WindowRequest) -> str:
 
 def _safeguards(old: Schedule, new: Schedule) -> Found:
     if TIME_ALONE.fullmatch(new.time or "") and not TIME_ALONE.fullmatch(old.time or ""):
-        text = f"It loses its days: it runs {new.rhythm}, in place of {old.rhythm or f'in the window {old.window}'}."
+        text = (
+            f"The days of the schedule change: it runs {new.rhythm} instead of "
+            f"{old.rhythm or f'in the window {old.window}'}."
+        )
         yield Loss(code="days", text=text)
     if old.policy.protect != "none" and (new.policy.mode, new.policy.protect) == ("apply", "none"):
         yield Loss(code="protection", text="Its guests no longer get a snapshot or backup before their patch.")
     if probes := [probe_text.subject(probe) or probe.kind for probe in dropped(old.policy.probes, new.policy.probes)]:
-        yield Loss(code="probes", text=f"It loses {named(probes, 'probe')}.", names=probes)
+        yield Loss(code="probes", text=f"The schedule no longer runs {named(probes, 'probe')}.", names=probes)
     if new.changes and old.select != new.select:
         yield from _targets(new.changes.removed)
 
 
 def _targets(names: list[str]) -> Found:
     if names:
-        yield Loss(code="targets", text=f"It no longer covers {named(names, 'target')}.", names=names)
+        yield Loss(code="targets", text=f"The schedule no longer covers {named(names, 'target')}.", names=names)
 
 
 def _exclusions(targets: list[str], packages: list[str], fate: str = "ends") -> Found:
@@ -127,4 +133,4 @@ def _blackouts(old: Blackouts, new: Blackouts) -> Found:
         *(f"a calendar from {one.url or 'a file'}" for one in old.calendars if one.digest not in digests),
     ]
     if names:
-        yield Loss(code="blackouts", text=f"It loses {named(names, 'blackout')}.", names=names)
+        yield Loss(code="blackouts", text=f"The schedule no longer observes {named(names, 'blackout')}.", names=names)

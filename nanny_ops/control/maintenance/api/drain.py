@@ -9,11 +9,11 @@ add_routes(
     router,
     "drain",
     result=Route(
-        "Store the result of a drain order, with the reading of a check. Idempotent; the first result is kept.",
+        "Store the result of a drain task, with the reading of a check. Idempotent; the first result is kept.",
         {
-            403: {"description": "The order belongs to another agent"},
-            404: {"description": "No such order"},
-            409: {"description": "Another holds the lease"},
+            403: {"description": "The task belongs to another agent"},
+            404: {"description": "No such task"},
+            409: {"description": "Another claim holds the lease"},
         },
         {"guests have moved": {"value": {"outcome": "ok", "lease": 1}}},
     ),

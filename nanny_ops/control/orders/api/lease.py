@@ -18,12 +18,12 @@ from nanny_ops.protocol.operation import Ack, AckAnswer, OpenOperations, Renew
 
 router = Router(tags=["operations"], responses=FLAT)
 ANSWERS: dict[int | str, dict[str, Any]] = {
-    403: {"description": "Another agent's order"},
-    404: {"description": "No such order"},
+    403: {"description": "Another agent's task"},
+    404: {"description": "No such task"},
 }
 WAITS = {
     **ANSWERS,
-    423: {"description": "The target is busy, too many orders run, or another claim holds the lease; see Retry-After"},
+    423: {"description": "The target is busy, too many tasks run, or another claim holds the lease; see Retry-After"},
 }
 FENCED = {**ANSWERS, 409: {"description": "Another claim holds the lease"}}
 
@@ -34,13 +34,13 @@ async def list_open_operations(
 ) -> OpenOperations:
     """List the agent's open operations, oldest first; each item is a channel and a record."""
     if agent_id != agent.id:
-        raise Forbidden("An agent may only ask for its own orders.")
+        raise Forbidden("An agent may only ask for its own tasks.")
     return OpenOperations(items=await control.streams.open_orders.get(agent.id))
 
 
 @router.post("/api/operations/{operation_id}/ack", responses=WAITS)
 async def acknowledge_operation(operation_id: str, body: Ack, agent: AsAgent, control: Control) -> AckAnswer:
-    """Record that the agent has received the order, or start it; ``proceed`` says whether the agent should continue."""
+    """Record that the agent has received the task, or start it; ``proceed`` says whether the agent should continue."""
     bounds = bounds_of(control.settings)
     reply = await control.database.write(
         lambda tx: leases.acknowledge(tx, agent, operation_id, body, control.clock(), bounds)
@@ -59,14 +59,14 @@ async def renew_operation_lease(
 
 @router.post("/api/operations/lost")
 async def find_lost_operations(body: KnownOrders, agent: AsAgent, control: Control) -> LostOrders:
-    """List those of the agent's orders that have no result here, as after a restore from a backup."""
+    """List those of the agent's tasks that have no result here, as after a restore from a backup."""
     days, now = control.settings.operation_retention_days, control.clock()
     return LostOrders(ids=await control.database.read(lambda tx: recovery.find_lost(tx, agent, body, days, now)))
 
 
 @router.post("/api/operations/{operation_id}/recover", responses=ANSWERS)
 async def recover_operation(operation_id: str, body: RecoveredOrder, agent: AsAgent, control: Control) -> AckAnswer:
-    """Record a lost order that the agent has begun, so that its result is accepted. Idempotent."""
+    """Record a lost task that the agent has begun, so that its result is accepted. Idempotent."""
     answer = await control.database.write(lambda tx: recovery.recover(tx, agent, operation_id, body, control.clock()))
     await control.database.write(lambda tx: lost_run.correct(tx, operation_id, control.clock()))
     return answer

@@ -184,15 +184,17 @@ def strict(request: type[Any], name: str = "", **fields: Any) -> type[Any]:
 
 MISSING: Responses = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such order, agent, guest or script"},
+    404: {"description": "No such task, agent, guest or script"},
 }
 CREATE_RESPONSES: Responses = {
     **MISSING,
-    200: {"description": "The order that the same Idempotency-Key created before", "model": Order},
+    200: {"description": "The task that the same Idempotency-Key created before", "model": Order},
     400: {"description": "No shipped script fits the target"},
     409: {
-        "description": "The agent is revoked or does not support such orders, the target has such an order already, "
-        "or the key was used for another request"
+        "description": (
+            "The agent is revoked or does not support such tasks, the target has such a task already, or the key "
+            "was used for another request"
+        )
     },
 }
 PLACEABLE = [name for name in order_kind.NAMES if not order_kind.find(name).placed_by]
@@ -202,7 +204,7 @@ def _require_placeable(body: Any) -> Any:
     """Return the body. Raises ValidationFailed for a kind that another route places, and names that route."""
     name = body.get("kind") if isinstance(body, dict) else None
     if name in order_kind.NAMES and name not in PLACEABLE:
-        problem = f"an order of the kind {name} is placed by {order_kind.find(name).placed_by}."
+        problem = f"a task of the kind {name} is started by {order_kind.find(name).placed_by}."
         raise ValidationFailed(f"kind: {problem}", field="kind", fields=[{"field": "kind", "problem": problem}])
     return body
 
@@ -221,7 +223,7 @@ NewOrder: Any = Annotated[
 async def create_order(
     body: NewOrder, person: AsPerson, control: Control, response: Response, idempotency_key: Key = ""
 ) -> Order:
-    """Place an order for one host or guest; needs the role operator. Kinds not listed have routes of their own."""
+    """Start a task for one host or guest; needs the role operator. Kinds not listed have routes of their own."""
     request = order_kind.find(body.kind).request(
         **{name: value for name, value in vars(body).items() if name != "kind"}
     )
@@ -238,9 +240,9 @@ async def list_all(
     paging: Paging,
     filters: AnyFilters,
     kind: AnyKind | None = None,
-    parent_id: Annotated[str | None, Query(max_length=64, description="Only those placed with this batch")] = None,
+    parent_id: Annotated[str | None, Query(max_length=64, description="Only tasks of this batch")] = None,
 ) -> Listed[Order]:
-    """List orders of all kinds, newest first; all filters must match."""
+    """List tasks of all kinds, newest first; all filters must match."""
     given = {**filters, **({"batch_id": parent_id.lower()} if parent_id else {})}
     found, total = await control.database.read(
         lambda tx: order_store.page(tx, kind, person.teams, paging.limit, paging.offset, **given)
@@ -250,17 +252,17 @@ async def list_all(
 
 @router.get("/{order_id}", responses=dict(MISSING))
 async def get_order(order_id: str, person: AsPerson, control: Control) -> Order:
-    """Show an order of any kind."""
+    """Show a task of any kind."""
     return order_kind.to_order(await control.database.read(lambda tx: order_service.get(tx, person, order_id)))
 
 
 @router.post("/{order_id}/cancel", responses={**MISSING, 409: {"description": "It has ended, or cannot be stopped"}})
 async def cancel_order(order_id: str, person: AsPerson, control: Control) -> Order:
-    """Cancel an order of any kind; needs the role operator, or admin for a playbook run."""
+    """Cancel a task of any kind; needs the role operator, or admin for a playbook run."""
     return order_kind.to_order(await cancel_order_as(control, person, order_id))
 
 
 @router.post("/{order_id}/result", responses={**FLAT, **MISSING, 409: {"description": "Another claim holds the lease"}})
 async def report_order_result(order_id: str, body: OrderResult, agent: AsAgent, control: Control) -> OrderResultAnswer:
-    """Store the result of an order whose kind has no result route. Idempotent; the first result is kept."""
+    """Store the result of a task whose kind has no result route. Idempotent; the first result is kept."""
     return await end_order(control, agent, order_id, body)

@@ -29,8 +29,8 @@ HEADERS = {
 TEXT: dict[int | str, dict[str, Any]] = {
     200: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The output, from offset on"},
     206: {"content": {"text/plain": {"schema": {"type": "string"}}}, "description": "The requested range"},
-    403: {"description": "Only operators of the team and the user who placed the order may read its output"},
-    404: {"description": "No such order, or it ended without any output"},
+    403: {"description": "Only operators of the team and the user who started the task may read its output"},
+    404: {"description": "No such task, or it ended without any output"},
     416: {"description": "The range starts beyond the end"},
 }
 Offset = Annotated[int, Query(ge=0, le=2**53, description="Bytes to skip, to follow a growing output.")]
@@ -67,9 +67,9 @@ async def get_patch_stderr(
     response_class=Response,
     responses={
         **FLAT,
-        403: {"description": "Another agent's order"},
-        404: {"description": "No such order"},
-        409: {"description": "The order has ended, or the chunk leaves a gap; details.expected is the offset"},
+        403: {"description": "Another agent's task"},
+        404: {"description": "No such task"},
+        409: {"description": "The task has ended, or the chunk leaves a gap; details.expected is the offset"},
         503: {"description": "It cannot be stored now; see Retry-After"},
     },
 )
@@ -77,7 +77,7 @@ async def append_operation_output(operation_id: str, body: OutputChunk, agent: A
     """Store a chunk of a running script's output; a repeated chunk is stored once."""
     order = await control.database.read(lambda tx: result.with_script(tx, agent, operation_id))
     if Status(order.status) in ENDED:
-        raise Conflict(f"The order is {order.status}.", status=order.status)
+        raise Conflict(f"The task is {order.status}.", status=order.status)
     size = await asyncio.to_thread(_append, outputs_of(control), order.id, body)
     await control.database.write(
         lambda tx: result.report_output(tx, agent, order.id, body.stream, size, control.clock()), durable=False
@@ -105,7 +105,7 @@ async def _show(operation_id: str, person: AsPerson, control: Control, stream: S
         if order.outputs_dropped_at is not None:
             raise NotFound(f"What the script printed was deleted on {stamp_optional(order.outputs_dropped_at)}.")
         if Status(order.status) in ENDED:
-            raise NotFound(f"The order is {order.status} and left no {stream}.")
+            raise NotFound(f"The task is {order.status} and left no {stream}.")
         return Response(b"", media_type="text/plain", headers=headers)
     return await asyncio.to_thread(_answer, file, window, headers)
 

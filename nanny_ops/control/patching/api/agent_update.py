@@ -22,7 +22,9 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 add_routes(
     router,
     "update",
-    create=Route("Order an agent to install and run a release; needs the role operator.", CREATE_RESPONSES, EXAMPLES),
+    create=Route(
+        "Request that an agent installs and runs a release; needs the role operator.", CREATE_RESPONSES, EXAMPLES
+    ),
     list=Route("List updates, newest first; all filters must match."),
     get=Route("Show an update.", MISSING),
     cancel=Route(

@@ -55,7 +55,7 @@ async def create_patch_batch(
     response: Response,
     idempotency_key: Annotated[str, Header(max_length=KEY_LENGTH)] = "",
 ) -> PatchBatch:
-    """Patch all matching targets, with one order for each; needs the role operator.
+    """Patch all matching targets, with one task for each; needs the role operator.
 
     Matching targets that are skipped are listed with the reason. With ``dry`` nothing is placed.
     """
@@ -88,13 +88,13 @@ async def list_patch_batches(
 
 @router.get("/{batch_id}", responses=MISSING)
 async def get_patch_batch(batch_id: str, person: AsPerson, control: Control) -> PatchBatch:
-    """Show a batch: the status of each order, and the skipped targets with reasons."""
+    """Show a batch: the status of each task, and the skipped targets with reasons."""
     return await control.database.read(lambda tx: batches.detail(tx, batches.visible(tx, person, batch_id)))
 
 
 @router.post("/{batch_id}/cancel", responses=MISSING)
 async def cancel_patch_batch(batch_id: str, person: AsPerson, control: Control) -> PatchBatch:
-    """Cancel all open orders of a batch; agents stop those that are running. Needs the role operator."""
+    """Cancel all open tasks of a batch; agents stop those that are running. Needs the role operator."""
     number, more = 0, True
     while more:
         ended, more = await control.database.write(

@@ -47,7 +47,7 @@ async def create_package_exception(
     control: Control,
     response: Response,
 ) -> PackageException:
-    """Hold a package back in all future orders and those that have not started. Needs the role operator."""
+    """Hold a package back in all future tasks and those that have not started. Needs the role operator."""
     now = control.clock()
     row, new = await control.database.write(lambda tx: hold_admin.add(tx, person, body, now))
     response.status_code = 201 if new else 200
@@ -63,7 +63,7 @@ async def list_package_exceptions(
     paging: Paging,
     active: Annotated[bool | None, Query(description="true: only those that count now")] = None,
     id_prefix: IdPrefix = "",
-    suspects: Annotated[bool, Query(description="true: first the suspects that are held back")] = False,
+    suspects: Annotated[bool, Query(description="true: first the suspected updates that are held")] = False,
 ) -> Listed[PackageException]:
     """List exceptions, newest first, including ended ones."""
     now = control.clock()
@@ -80,7 +80,7 @@ async def list_proposed_holds(
     person: AsPerson,
     control: Control,
     paging: Paging,
-    suspects: Annotated[bool, Query(description="false: without the suspects that are held back")] = True,
+    suspects: Annotated[bool, Query(description="false: without the suspected updates that are held")] = True,
 ) -> Listed[ProposedHold]:
     """List the versions that are suspected of a rollback within 30 days, still pending, and held by no user."""
     find = hold_proposal.find if suspects else hold_list.proposals
@@ -96,7 +96,7 @@ async def get_package_exception(exception_id: str, person: AsPerson, control: Co
 
 @router.delete("/{exception_id}", responses=MISSING)
 async def delete_package_exception(exception_id: str, person: AsPerson, control: Control) -> PackageException:
-    """End an exception, also for orders that have not started; running ones keep it. Needs the role operator.
+    """End an exception, also for tasks that have not started; running ones keep it. Needs the role operator.
 
     The next patch installs a suspect that is released so, unless it needs its `siblings`, which stay held.
     Afterwards its id is not found.

@@ -33,7 +33,7 @@ EXAMPLES: dict[str, Any] = {
     "apply on the host": {"value": {"agent_id": "agent-123", "mode": "apply", "exclude": ["postgresql-16"]}},
 }
 CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
-    200: {"description": "The order that the same Idempotency-Key created before", "model": PatchOperation},
+    200: {"description": "The task that the same Idempotency-Key created before", "model": PatchOperation},
     400: {"description": "No shipped script fits the target"},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such agent or script"},
@@ -44,7 +44,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 }
 MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such order"},
+    404: {"description": "No such task"},
 }
 
 
@@ -62,7 +62,7 @@ async def create_patch(
     response: Response,
     idempotency_key: Key = "",
 ) -> PatchOperation:
-    """Order a dry run or an apply on a host or in a guest; needs the role operator."""
+    """Request a dry run or an apply on a host or in a guest; needs the role operator."""
     order, new = await place_order(control, person, "patch", body, idempotency_key)
     response.status_code = 201 if new else 200
     response.headers["Location"] = f"/api/patches/{order.id}"
@@ -78,7 +78,7 @@ async def list_patches(
     vmid: Annotated[str | None, Query(max_length=64)] = None,
     mode: Mode | None = None,
 ) -> Listed[PatchOperation]:
-    """List orders, newest first; all filters must match."""
+    """List tasks, newest first; all filters must match."""
     more = {"vmid": parse_vmid(vmid), "mode": mode}
     given = {**filters, **{name: value for name, value in more.items() if value is not None}}
     return cast("Listed[PatchOperation]", await list_orders(control, person, "patch", paging, given))
@@ -88,7 +88,7 @@ async def list_patches(
 async def get_patch(
     order_id: str, person: AsPerson, control: Control, request: fastapi.Request
 ) -> PatchOperation | JSONResponse:
-    """Show an order with its package list."""
+    """Show a task with its package list."""
     patch: PatchOperation = await get_order_as(control, person, order_id, "patch")
     has_failed = patch.outcome is not None and patch.outcome not in GOOD
     if has_failed and user_agent.is_old_collection(request):
@@ -110,7 +110,7 @@ add_routes(
     router,
     "patch",
     cancel=Route(
-        "Cancel an order; its agent stops a script that runs. Needs the role operator.",
+        "Cancel a task; its agent stops a script that runs. Needs the role operator.",
         {**MISSING, 409: {"description": "It has already ended"}},
     ),
 )
@@ -118,7 +118,7 @@ add_routes(
 
 @router.post("/{operation_id}/release", responses={**MISSING, 409: {"description": "It has not ended"}})
 async def release_patch(operation_id: str, person: AsPerson, control: Control) -> PatchOperation:
-    """Release the target of an ended order whose agent can no longer report that its script is over.
+    """Release the target of an ended task whose agent can no longer report that its script is over.
 
     Nothing is stopped on the target: check there first. Needs the role operator.
     """

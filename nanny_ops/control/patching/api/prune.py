@@ -46,10 +46,10 @@ RESULTS: dict[str, Any] = {
 }
 MISSING: dict[int | str, dict[str, Any]] = {
     403: {"description": "The role does not allow it"},
-    404: {"description": "No such order"},
+    404: {"description": "No such task"},
 }
 CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
-    200: {"description": "A preview, or there was nothing to order", "model": Pruning},
+    200: {"description": "A preview, or there was nothing to remove", "model": Pruning},
     403: {"description": "The role does not allow it"},
     404: {"description": "No such guest, agent or cluster"},
 }
@@ -59,9 +59,9 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 async def create_prune(
     body: Annotated[Request, Body(openapi_examples=EXAMPLES)], person: AsPerson, control: Control, response: Response
 ) -> Pruning:
-    """Order the removal of snapshots that are too old or too many, one order for each guest; needs the role operator.
+    """Request the removal of snapshots that are too old or too many, one task for each guest; needs the role operator.
 
-    The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is ordered.
+    The response lists the snapshots that are kept, with the reason. With ``dry`` nothing is requested.
     """
     defaults = prune.Retention(control.settings.snapshot_keep, control.settings.snapshot_max_age_hours)
     result, placed = await agent_query.place(
@@ -74,14 +74,14 @@ async def create_prune(
 add_routes(
     router,
     "prune",
-    list=Route("List orders, newest first; all filters must match."),
-    get=Route("Show an order and the result for each of its snapshots.", MISSING),
+    list=Route("List tasks, newest first; all filters must match."),
+    get=Route("Show a task and the result for each of its snapshots.", MISSING),
     cancel=Route(
-        "Cancel an order that its agent has not started. Needs the role operator.",
+        "Cancel a task that its agent has not started. Needs the role operator.",
         {**MISSING, 409: {"description": "It has started, or has ended"}},
     ),
     result=Route(
-        "Store the result of an order; idempotent, the first result is kept.",
+        "Store the result of a task; idempotent, the first result is kept.",
         {**MISSING, 409: {"description": "Another claim holds the lease"}},
         RESULTS,
     ),

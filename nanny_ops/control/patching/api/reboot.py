@@ -31,7 +31,7 @@ CREATE_RESPONSES: dict[int | str, dict[str, Any]] = {
 add_routes(
     router,
     "reboot",
-    create=Route("Order the reboot of a host or a guest; needs the role operator.", CREATE_RESPONSES, EXAMPLES),
+    create=Route("Request the reboot of a host or a guest; needs the role operator.", CREATE_RESPONSES, EXAMPLES),
     list=Route("List reboots, newest first; all filters must match."),
     get=Route("Show a reboot.", MISSING),
     cancel=Route(

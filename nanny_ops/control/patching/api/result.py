@@ -58,9 +58,9 @@ BODY: dict[str, Any] = {
     }
 }
 ANSWERS: dict[int | str, dict[str, Any]] = {
-    400: {"description": "The body is not such a form, or its metadata is wrong or about another order"},
-    403: {"description": "Another agent's order"},
-    404: {"description": "No such order"},
+    400: {"description": "The body is not such a form, or its metadata is wrong or about another task"},
+    403: {"description": "Another agent's task"},
+    404: {"description": "No such task"},
     413: {"description": "Larger than this control plane accepts"},
     503: {"description": "It cannot be stored now; see Retry-After"},
 }

@@ -44,7 +44,7 @@ def after_failed_check(tx: Tx, order: StoredOrder) -> None:
         return
     place = status_update.place(tx, order)
     if order.outcome != Outcome.TARGET_STOPPED:
-        reason = shortened(f"It has compared nothing. {order.reason}".strip(), MAX_REASON)
+        reason = shortened(f"The regression check could not compare anything. {order.reason}".strip(), MAX_REASON)
         regressions.record_unread(tx, place, reason)
     found = observation_period.of(patch_status_store.find(tx, *place))
     if found is not None and step_end.was_prevented(patch_verdict.end_of(tx, order)):

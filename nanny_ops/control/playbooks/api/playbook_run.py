@@ -76,7 +76,7 @@ async def create_playbook_run(
     response: Response,
     idempotency_key: Key = "",
 ) -> PlaybookRun:
-    """Order a run; needs the role admin.
+    """Request a run; needs the role admin.
 
     A run that makes changes needs a successful check run with the same playbook, variables and limit before it, or
     ``no_check_first`` with a reason, which is audited.

@@ -44,7 +44,9 @@ def left_failing(run: Run) -> set[tuple[str, str]]:
 
 def _result(run: Run, check: StoredOrder) -> ClientResult:
     result = verification.report_of(run, check.id).as_client
-    return replace(result or ClientResult(reason=f"The order {check.id} has not checked it."), name=check.spec.name)
+    return replace(
+        result or ClientResult(reason=f"The task {check.id} did not check the client."), name=check.spec.name
+    )
 
 
 def _answers_for_clients(run: Run, target: Target, order: StoredOrder) -> bool:

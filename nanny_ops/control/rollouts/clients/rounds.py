@@ -163,5 +163,7 @@ def _place(run: Run, target: Target, drafts: list[StoredOrder], baselines: list[
     expires_at = run.now + timedelta(seconds=run.request.wait_seconds)
     for draft in (first, *drafts[1:]):
         lifecycle.create(run.tx, replace(draft, parent_id=run.order.id, expires_at=expires_at))
-    waiting = replace(target, state="running", reason="The guests that use it are checked.", awaited_lock=None)
+    waiting = replace(
+        target, state="running", reason="The guests that depend on this server are being checked.", awaited_lock=None
+    )
     transition.change(run, target, replace(waiting, orders=replace(target.orders, clients=first.id)))

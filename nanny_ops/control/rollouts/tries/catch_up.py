@@ -43,7 +43,7 @@ def wait_reason(run: Run, target: Target) -> str:
         return ""
     ended_at = verification.ended_at(run, record.tries[-1].order_id)
     if ended_at <= run.now < ended_at + retry.pause_after(run, len(record.tries) - 1):
-        return "Its patch was incomplete, and is tried again."
+        return "The patch was incomplete, and is retried."
     return ""
 
 

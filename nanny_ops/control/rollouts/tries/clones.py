@@ -115,7 +115,7 @@ def after_try(run: Run, target: Target, order: StoredOrder) -> Target:
     )
     tries = [*record.tries, done]
     if search.for_clone and (search == own.search or sum(one.on_clone for one in tries) >= MAX_CLONES):
-        search = search.without_clones("The clones have not come to an end.")
+        search = search.without_clones("The test installations on clones did not finish.")
     progress.save_search(run, target, search)
     return progress.with_record(target, replace(record, tries=tries))
 

@@ -54,7 +54,7 @@ def after_round(run: Run, target: Target) -> Target:
 
 def close(run: Run, target: Target, stop: str, detail: str) -> Target:
     """Return a target between two tries as ended, with the orders of the round that tells how it is now."""
-    clones.end(run, target, detail or STOPS[stop] or "No other update can be installed without the suspect.")
+    clones.end(run, target, detail or STOPS[stop] or "No other update can be installed without the suspected update.")
     rounds = target.orders.rounds
     decisive = _decisive(progress.record_of(target), rounds)
     orders = next(one for one in rounds if one.patch == decisive.order_id)
@@ -157,7 +157,7 @@ def _ending(run: Run, target: Target) -> target_end.Ending:
     check = target.orders.rollback_check
     last = order_store.find(run.tx, check or target.orders.patch)
     if last is None:
-        return target_end.Ending(StepEnd.FAILED, Outcome.UNKNOWN, "Its order is gone.")
+        return target_end.Ending(StepEnd.FAILED, Outcome.UNKNOWN, "The task no longer exists.")
     return target_end.of(run, replace(target, step="probe" if check else "patch"), last)
 
 

@@ -37,7 +37,7 @@ def next_try(run: Run, target: Target, machine: Candidate, child: StoredOrder) -
     search = own.search
     if search.for_clone:
         if not clones.is_allowed(run, machine.agent):
-            raise Conflict(f"Its node {machine.node} cannot try it on a clone.")
+            raise Conflict(f"The node {machine.node} cannot test the updates on a clone.")
         return _on_clone(child, _limit(run, target, search.for_clone)), False
     after_failure.ask_gate(run, machine)
     child, is_check = version_limit.with_limits(run, target, machine, child)
@@ -79,11 +79,13 @@ def _without_settled_sets(run: Run, target: Target, spec: PatchSpec) -> PatchSpe
     reports = [verification.report_of(run, one.patch) for one in target.orders.rounds]
     if any(map(image.was_own_fault, reports)):
         spec = replace(
-            spec, update_images=False, images_obstacle="Recreating its containers has broken it in this run."
+            spec,
+            update_images=False,
+            images_obstacle="Recreating the guest's Docker containers broke the guest in this run.",
         )
     if any(map(updater.was_outage, reports)):
         spec = replace(
-            spec, run_updaters=False, updaters_obstacle="An updater was cut off in this run, which broke it."
+            spec, run_updaters=False, updaters_obstacle="An updater was interrupted in this run, which broke the guest."
         )
     if spec.updaters is not None:
         kept = progress.record_of(target).kept
@@ -118,6 +120,6 @@ def _limit(run: Run, target: Target, versions: list[Version]) -> VersionLimit:
     """Return the limit that lets a patch install only these versions, and the new packages that they may need."""
     failed = order_store.find(run.tx, target.orders.rounds[-1].patch)
     if failed is None:
-        raise Conflict("Its failed patch is gone.")
+        raise Conflict("The record of the failed patch no longer exists.")
     new = evidence.dependencies(failure_history.tried(run.tx, failed))
     return VersionLimit(versions=sorted({f"{bare_name(name)}={version}" for name, version in (*versions, *new)}))

@@ -67,14 +67,17 @@ def wait_reason(run: Run, target: Target, machine: Candidate) -> str:
         return ""
     unexplained = [search for search in run.searches if not search.has_passed]
     if unexplained and len(run.failures()) + len(unexplained) > rollout_ring.bearable(run.ring):
-        return f"The failure of {unexplained[0].name} is not explained yet."
+        return f"The cause of the failure on {unexplained[0].name} is not known yet."
     current, _ = window.current_and_next(run.tx, run.progress, run.now)
     if current is None or current.end - run.now < LAST_CALL:
         return ""
     rows = package_store.pending_of(run.tx, machine.agent.id, target_key.parse(target.target).in_order)
     for search in run.searches:
         if any((row.name, row.candidate) in search.unproven for row in rows):
-            return f"One of its updates may have broken {search.name}, where the cause is being searched."
+            return (
+                f"One of this target's updates may have broken {search.name}, where the search for the cause is still "
+                "running."
+            )
     return ""
 
 

@@ -21,15 +21,15 @@ START: dict[str, Any] = {"a start": {"value": {"claim": "5f1c0b7e9a2d4c36", "sta
 async def issue_agent_schedule(
     body: Annotated[OfflineScheduleRequest, Body(openapi_examples=FIRST)], agent: AsAgent, control: Control
 ) -> SignedSchedule:
-    """Sign the orders that the agent may start while it cannot reach the control plane."""
+    """Sign the tasks that the agent may start while it cannot reach the control plane."""
     if body.version == await control.database.read(lambda tx: offline_schedule.version(tx, agent, control.clock())):
         return SignedSchedule(version=body.version)
     return await control.database.write(lambda tx: offline_schedule.issue(tx, agent, control.signer, control.clock()))
 
 
-@router.post("/{order_id}/start", responses={**FLAT, 404: {"description": "No such order was signed for the agent"}})
+@router.post("/{order_id}/start", responses={**FLAT, 404: {"description": "No such task was signed for the agent"}})
 async def report_offline_start(
     order_id: str, body: Annotated[OfflineStart, Body(openapi_examples=START)], agent: AsAgent, control: Control
 ) -> AckAnswer:
-    """Record an order that the agent started from its schedule, so that it can send the result; idempotent."""
+    """Record a task that the agent started from its schedule, so that it can send the result; idempotent."""
     return await control.database.write(lambda tx: offline_schedule.adopt(tx, agent, order_id, body, control.clock()))

@@ -58,7 +58,7 @@ EXAMPLES: dict[str, Any] = {
             "reboot": "if-required",
         }
     },
-    "all guests, carefully": {"value": {"name": "weekly", "time": "sun 02:00"}},
+    "all guests, with the default safeguards": {"value": {"name": "weekly", "time": "sun 02:00"}},
 }
 PAUSE: dict[str, Any] = {"until a day": {"value": {"until": "2031-01-07"}}}
 RUN: dict[str, Any] = {"for an hour": {"value": {"duration_seconds": 3600}}}
@@ -73,7 +73,7 @@ FEED: dict[int | str, dict[str, Any]] = {
     **MISSING,
     200: {"description": "An iCalendar file", "content": {"text/calendar": {"schema": {"type": "string"}}}},
 }
-NO_REPORT = "No morning report is sent, because no notification has the rule report; an admin can add one."
+NO_REPORT = "No run report is sent, because no notification has the rule report; an admin can add one."
 #: These keep their values for every client that leaves them out.
 KEPT_TERMS = frozenset({"halt_on", *careful.SCHEDULE, *careful.SCHEDULE_POLICY, *careful.MAINTENANCE})
 KEPT_OPTIONS = frozenset({"keep_backups", "save_packages"})
@@ -388,7 +388,7 @@ def _forecast(
 def _report(tx: Tx, team_id: str) -> str:
     """Say whether a report is sent, without names: only admins may read notifications."""
     count = sum(item.enabled and "digest" in item.rules for item in notification_store.of_teams(tx, [team_id]))
-    return f"The morning report is sent by {counted(count, 'notification')}." if count else NO_REPORT
+    return f"The run report is sent by {counted(count, 'notification')}." if count else NO_REPORT
 
 
 async def _write(control: State, step: Callable[[Tx, datetime], schedule_store.Schedule]) -> Schedule:
